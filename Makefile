@@ -128,7 +128,7 @@ PACKAGES   = $(if $(ALL_TESTS),$(LONGEST) $(FIRST) ./...,$(FIRST) $(QUICK))
 # The quick tests keep their files in memory, if there is room for 4 GiB and programs may run from there. TESTTMP=DIR picks a place.
 TESTTMP   ?= $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk 'NR > 1 && $$4 > 4194304 { print $$6 }')
 # Their logs preallocate 256 KiB instead of 16 MiB. The slow tests run as users do: on a disk, with full files, and with a node's own GOGC.
-SMALL_LOGS := -ldflags=-X=github.com/ha-dispatcher/ha-dispatcher/internal/base/durable.testSegmentSize=262144
+SMALL_LOGS := -ldflags=-X=github.com/ha-dispatcher/ha-dispatcher/internal/durable.testSegmentSize=262144
 QUICK_TEST  = GOGC=400 $(if $(TESTTMP),TMPDIR='$(TESTTMP)') $(GOTEST) $(SMALL_LOGS)
 test: PARALLEL = $(shell cpus=$$(getconf _NPROCESSORS_ONLN); echo $$((cpus > 4 ? cpus : 4)))
 test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
@@ -144,8 +144,8 @@ test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/
 
 # The tag selects the files that are otherwise built for macOS. In GOFLAGS, it also reaches the programs that tests build.
 test-portable: ## on Linux, test the code that macOS uses instead of Linux's
-	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) ./backend/executor ./internal/program/dev/localmesos ./internal/base/port \
-	  ./internal/test/procs ./raftstore/storetest ./shuffle
+	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) ./backend/executor ./internal/localmesos ./internal/netutil \
+	  ./internal/test/testutil ./raftstore/storetest ./shuffle
 	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) -run '^TestDev' ./internal/test/e2e
 
 # A program may select later versions than those in go.mod.
@@ -218,7 +218,7 @@ TABLES := Requests Failover Idle Scale LargeCluster Rounds Executors Tasks Uploa
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }
 	HA_DISPATCHER_REAL=1 go test $(OPTIMIZED) -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \
-	  -args -turns 5 -time 2s -load-turns 15 -load-time 1s -drivers 120000 -agents 10000 -records 1000000 -upload 500 -batch-tasks 20000 -node-flags '' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
+	  -args -turns 5 -time 2s -load-turns 15 -load-time 1s -drivers 120000 -agents 10000 -records 1000000 -upload 500 -batch-tasks 20000 -node-flags '' -write $(CURDIR)/docs/performance.md,$(CURDIR)/internal/test/bench/README.md $(BENCHFLAGS)
 
 profile: ## record a new CPU profile for profile-guided builds
 	HA_DISPATCHER_REAL=1 GOFLAGS="$$GOFLAGS -pgo=off" go test -run TestRealProfile -count=1 ./internal/test/bench -args -time 10s -profile '$(PGO)'
@@ -238,7 +238,7 @@ demo: ## three nodes, a Mesos, drivers, and the leader killed while they run
 
 # The protobuf packages come first, because the other generators compile code that uses them.
 generate: ## regenerate protobuf code (needs protoc and protoc-gen-go), openapi.json and the generated pages of the manual
-	go generate ./fsm/fsmpb ./dispatcher/specpb
+	go generate ./internal/fsmpb ./internal/specpb
 	go generate ./...
 
 missing: ## list the packages without a test

@@ -18,7 +18,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -141,7 +140,7 @@ func (app *application) start(ctx context.Context, follow func(context.Context),
 // atStart.known even if it fails.
 func (app *application) register(ctx context.Context, command *fsmpb.RegisterApp) error {
 	defer close(app.atStart.known)
-	if _, err := app.propose(ctx, fsm.NumberRegisterApp, command); err != nil {
+	if _, err := app.propose(ctx, fsmpb.NumberRegisterApp, command); err != nil {
 		return err
 	}
 	if err := app.catchUp(ctx); err != nil {
@@ -203,7 +202,7 @@ func (app *application) StartAgain(ctx context.Context) error {
 	// The event names the removed framework, so the state machine rejects it if another node has replaced that
 	// framework first. That is as good as success, so only other errors are returned.
 	removedID := a.Framework.ID
-	r, err := app.propose(ctx, fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+	r, err := app.propose(ctx, fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 		AppId: a.ID, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, FrameworkId: removedID},
 	})
 	if code := fsm.Code(r.GetCode()); err != nil && code != fsm.CodeIllegal && code != fsm.CodeFrameworkID {
@@ -233,7 +232,7 @@ func (app *application) stop(ctx context.Context, reason string) error {
 		app.cfg.Logger.Warn("Stop called multiple times, ignoring")
 		return nil
 	}
-	_, err := app.request(ctx, fsm.NumberStopApp, &fsmpb.StopApp{AppId: app.cfg.AppID, Reason: reason})
+	_, err := app.request(ctx, fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app.cfg.AppID, Reason: reason})
 	if err == nil {
 		err = app.await(ctx, func(a *fsm.App) (bool, error) { return a.Over(), nil })
 	}
@@ -273,7 +272,7 @@ func (app *application) ApplicationID() string {
 // kill commits the kill of executors or, in fine-grained mode, of tasks. The leader's engine then sends KILL until they
 // have ended.
 func (app *application) kill(ctx context.Context, ids ...string) error {
-	_, err := app.request(ctx, fsm.NumberKillExecutors, app.killCommand(ids))
+	_, err := app.request(ctx, fsmpb.NumberKillExecutors, app.killCommand(ids))
 	return err
 }
 
@@ -349,14 +348,14 @@ func (app *application) requireCommandSet(set uint32) error {
 	if st.MinVersion >= set {
 		return nil
 	}
-	if blockers := hold.BlockersOf(set, app.cfg.State, st.Members); blockers.Held() {
+	if blockers := propose.BlockersOf(set, app.cfg.State, st.Members); blockers.Held() {
 		return heldError(blockers.Refusal("for this request"))
 	}
 	return fmt.Errorf("%w: it supports command set %d, but this request needs %d", ErrOldMember, st.MinVersion, set)
 }
 
 // request is like propose, but gives up after Config.RequestWait.
-func (app *application) request(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
+func (app *application) request(ctx context.Context, n fsmpb.Number, body proto.Message) (*fsmpb.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, app.cfg.RequestWait)
 	defer cancel()
 	return app.propose(ctx, n, body)
@@ -364,8 +363,8 @@ func (app *application) request(ctx context.Context, n fsm.Number, body proto.Me
 
 // propose commits a command from any node, and retries under the same request ID until the outcome is known or ctx
 // ends. If the state machine rejects the command, propose returns both the result and an error.
-func (app *application) propose(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
-	if err := app.requireCommandSet(n.Since()); err != nil {
+func (app *application) propose(ctx context.Context, n fsmpb.Number, body proto.Message) (*fsmpb.Result, error) {
+	if err := app.requireCommandSet(fsm.CommandSince(n)); err != nil {
 		return nil, err
 	}
 	stamp := fsm.Stamp{RequestID: fsm.RequestID(uuid.New()), TimeMs: app.cfg.Clock().UnixMilli()}

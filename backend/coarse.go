@@ -46,7 +46,7 @@ func (c *Coarse) Start(ctx context.Context) error {
 	// Take the view before the registration is committed, so that followChanges misses no change.
 	before := c.cfg.State.View()
 	return c.start(ctx, func(ctx context.Context) { c.followChanges(ctx, before, c.notify) }, &fsmpb.RegisterApp{
-		AppId: c.cfg.AppID, Name: c.settings.AppName, User: c.settings.User, FrameworkId: c.settings.Framework.ID,
+		AppId: c.cfg.AppID, Name: c.settings.AppName, User: c.settings.user, FrameworkId: c.settings.Framework.ID,
 		MaxAgentFailures: MaxAgentFailures, ExcludeMs: c.settings.ExcludeFor.Milliseconds(),
 		Totals: []*fsm.ProfileTotal{{Total: c.settings.InitialTotal}}, Checkpoint: c.settings.Framework.Checkpoint,
 	})
@@ -80,7 +80,7 @@ func (c *Coarse) SufficientResourcesRegistered() bool {
 	for _, n := range c.registeredCores {
 		cores += n
 	}
-	return float64(cores) >= float64(c.settings.CoresMax)*c.settings.MinRegisteredRatio
+	return float64(cores) >= float64(c.settings.CoresMax)*c.settings.minRegisteredRatio
 }
 
 // KillExecutors kills all of these executors, or none if it returns an error. It returns once the
@@ -107,14 +107,14 @@ func (c *Coarse) ExcludeHost(ctx context.Context, host string, d time.Duration, 
 	if d > 0 {
 		body.UntilMs = c.cfg.LogTime().Add(d).UnixMilli()
 	}
-	_, err := c.request(ctx, fsm.NumberExcludeHost, body)
+	_, err := c.request(ctx, fsmpb.NumberExcludeHost, body)
 	return err
 }
 
 // AdmitHost lifts every exclusion of a host in Status.Exclusions: that from ExcludeHost, and those
 // of its agents after failures. It does not change Totals.ExcludedHosts.
 func (c *Coarse) AdmitHost(ctx context.Context, host string) error {
-	_, err := c.request(ctx, fsm.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: c.cfg.AppID, Host: host, Lift: true})
+	_, err := c.request(ctx, fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: c.cfg.AppID, Host: host, Lift: true})
 	return err
 }
 
@@ -127,7 +127,7 @@ func (c *Coarse) Shortage() *Shortage {
 		return nil
 	}
 	now := c.cfg.LogTime()
-	d := newDecision(Situation{App: a, Settings: c.settings, Live: slices.Collect(liveOf(v, a.ID))})
+	d := newDecision(offerSituation{App: a, Settings: c.settings, Live: slices.Collect(liveOf(v, a.ID))})
 	profile := d.firstShortProfile()
 	if profile == nil {
 		return nil
@@ -136,7 +136,7 @@ func (c *Coarse) Shortage() *Shortage {
 	out := &Shortage{
 		Profile: profile.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()),
 		Needs:    Room{float64(required.cores), float64(required.memMiB), float64(required.gpus)},
-		MaxCores: d.cores+max(required.cores, 1) > c.settings.MaxCores,
+		MaxCores: d.cores+max(required.cores, 1) > c.settings.maxCores,
 		MaxGPUs:  required.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+required.gpus > c.settings.MaxGPUs,
 	}
 	if size := c.settings.minExecutorUsage(profile); !c.member.Load().Allowance(a).Allows(size) {

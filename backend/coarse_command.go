@@ -9,11 +9,10 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/classdata"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // CommandBuilder builds the command of an executor.
@@ -46,10 +45,10 @@ func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*m
 // none in an image, where the archive would disappear with the container, or if the Java options already
 // configure class data sharing.
 func (s *Settings) prepareArchive(home string) string {
-	if s.container.Image != "" || classdata.IsConfigured(s.javaOptions()) {
+	if s.container.Image != "" || spark.HasClassData(s.javaOptions()) {
 		return ""
 	}
-	return classdata.PrepareExecutor(path.Clean(home))
+	return spark.ClassDataOfExecutor(path.Clean(home))
 }
 
 // arguments returns the arguments of executorClass, with a leading space. Their order and the host name depend on the
@@ -58,7 +57,7 @@ func (s *Settings) arguments(e ExecutorSpec) string {
 	escape := mesosutil.ShellEscape
 	coresFlag := " --cores " + strconv.FormatInt(e.Cores, 10)
 	namedNetwork := len(s.container.Info().NetworkInfos) > 0
-	line := " --driver-url " + escape(s.DriverURL) + " --executor-id " + escape(e.ExecutorID)
+	line := " --driver-url " + escape(s.driverURL) + " --executor-id " + escape(e.ExecutorID)
 	if strings.HasPrefix(s.context.SparkVersion, "2.") {
 		host := sparkconf.Host(e.Host)
 		if namedNetwork { // the container has an address of its own
@@ -82,7 +81,7 @@ func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, er
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := container.SecretVariables(s.container, s.secrets)
+	secrets, err := spark.SecretVariables(s.container, s.secrets)
 	if err != nil {
 		return nil, toInvalidError(err, "")
 	}
@@ -113,11 +112,12 @@ func (s *Settings) secretVariables() (out []mesos.Environment_Variable) {
 
 // taskInfo builds the Mesos task that runs an executor. The executor's number is both its task ID and its executor ID
 // in Spark.
-func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
+func (s *Settings) taskInfo(l *plannedLaunch, accept *acceptedOffer, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
 	id := strconv.FormatUint(l.Number, 10)
 	spec := ExecutorSpec{
-		AppID: fw.ID, ExecutorID: id, Host: accept.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
-		AgentID: accept.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
+		AppID: fw.ID, ExecutorID: id, Host: accept.Host, Cores: l.Cores + s.extraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
+		AgentID: accept.AgentID,
+		Logs:    s.logLinks(mesosapi.TaskFile{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
 	}
 	command, err := build(spec)
 	if err != nil {
@@ -139,7 +139,7 @@ func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build 
 
 // logLinks returns links to the logs of a task, and to its sandbox if the web UI of Mesos
 // is known.
-func (s *Settings) logLinks(f sandbox.File, agent *mesos.URL) map[string]string {
+func (s *Settings) logLinks(f mesosapi.TaskFile, agent *mesos.URL) map[string]string {
 	links := make(map[string]string)
 	if uiURL := sparkconf.ProxyBaseURL.Get(s.conf); uiURL != "" {
 		links["sandbox"] = f.Page(uiURL)

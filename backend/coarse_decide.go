@@ -9,6 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
@@ -16,11 +17,11 @@ import (
 )
 
 // This file decides which executors to launch on which offers. It has no side effects: coarsePolicy collects the inputs
-// in a Situation, and commits and carries out the resulting Plan. The same counts of executors also yield the request
+// in an offerSituation, and commits and carries out the resulting offerPlan. The same counts of executors also yield the request
 // that the application makes to the planner.
 
-// Situation contains everything that a decision depends on.
-type Situation struct {
+// offerSituation contains everything that a decision depends on.
+type offerSituation struct {
 	App      *fsm.App
 	Live     []*fsm.Executor // the application's executors that have not ended
 	Settings *Settings
@@ -35,32 +36,32 @@ type Situation struct {
 	member  *board.Member     // knows which agents are out of service; may be nil
 }
 
-// Launch is one executor to start.
-type Launch struct {
+// plannedLaunch is one executor to start.
+type plannedLaunch struct {
 	Number    uint64 // the executor's id, and that of its Mesos task
 	Profile   uint32 // 0: the default resource profile
-	Cores     int64  // without Settings.ExtraCores
+	Cores     int64  // without Settings.extraCores
 	MemMiB    int64  // heap and overhead
 	HeapMiB   int64  // 0: the application's
 	GPUs      int64
 	Resources []mesos.Resource // what it takes from the offer
 }
 
-// Decide distributes executors over offers as Spark's coarse-grained backend does: in full rounds over
+// decideOffers distributes executors over offers as Spark's coarse-grained backend does: in full rounds over
 // the offers, at most one executor per offer and round, until a round launches nothing. It is pure.
-func Decide(s Situation) Plan {
+func decideOffers(s offerSituation) offerPlan {
 	d := newDecision(s)
-	p := Plan{Launching: s.Launching, LocalitySince: s.LocalitySince, Declines: slices.Grow([]Decline(nil), len(s.Offers))}
+	p := offerPlan{Launching: s.Launching, LocalitySince: s.LocalitySince, Declines: slices.Grow([]declinedOffer(nil), len(s.Offers))}
 	switch {
 	case s.App.Stopped:
-		p.declineAll(s.Offers, ReasonStopping)
+		p.declineAll(s.Offers, framework.ReasonStopping)
 		return p
 	case s.App.Excluded(AnyHost, AnyHost, s.Now.UnixMilli()) != nil:
-		p.declineAll(s.Offers, ReasonPaused)
+		p.declineAll(s.Offers, framework.ReasonPaused)
 		return p
 	case !d.wantsAny():
 		p.Launching = false
-		p.declineAll(s.Offers, ReasonLimit)
+		p.declineAll(s.Offers, framework.ReasonLimit)
 		return p
 	case !s.Launching:
 		p.Launching, p.LocalitySince = true, s.Now
@@ -71,7 +72,7 @@ func Decide(s Situation) Plan {
 	for i := range s.Offers {
 		o := &s.Offers[i]
 		if !s.Settings.Constraints.Match(o.Attributes) {
-			p.decline(o, ReasonConstraints, &s.Settings.Refuse.UnmetConstraints)
+			p.decline(o, framework.ReasonConstraints, &s.Settings.refuse.UnmetConstraints)
 			continue
 		}
 		c := &candidates[i]
@@ -99,12 +100,12 @@ func Decide(s Situation) Plan {
 		c.reason = d.reasonGivenClaims(c)
 		switch {
 		case len(c.launches) > 0:
-			p.Accepts = append(p.Accepts, Accept{
+			p.Accepts = append(p.Accepts, acceptedOffer{
 				OfferID: c.offer.ID.Value, AgentID: c.offer.AgentID.Value, Host: c.offer.Hostname, AgentURL: c.offer.URL,
 				Launches: c.launches, reason: c.reason, left: c.left,
 			})
-		case d.cores >= s.Settings.MaxCores:
-			p.decline(c.offer, ReasonMaxCores, &s.Settings.Refuse.ReachedMaxCores)
+		case d.cores >= s.Settings.maxCores:
+			p.decline(c.offer, framework.ReasonMaxCores, &s.Settings.refuse.ReachedMaxCores)
 		default:
 			p.decline(c.offer, c.reason, nil)
 		}
@@ -113,12 +114,12 @@ func Decide(s Situation) Plan {
 }
 
 // decline adds an offer to the plan's declines. refuse is nil for Mesos' default.
-func (p *Plan) decline(o *mesos.Offer, reason Reason, refuse *time.Duration) {
-	p.Declines = append(p.Declines, Decline{o.ID.Value, reason, refuse, o})
+func (p *offerPlan) decline(o *mesos.Offer, reason Reason, refuse *time.Duration) {
+	p.Declines = append(p.Declines, declinedOffer{o.ID.Value, reason, refuse, o})
 }
 
 // declineAll declines all offers for the same reason, with Mesos' default refusal.
-func (p *Plan) declineAll(offers []mesos.Offer, reason Reason) {
+func (p *offerPlan) declineAll(offers []mesos.Offer, reason Reason) {
 	for i := range offers {
 		p.decline(&offers[i], reason, nil)
 	}
@@ -128,14 +129,14 @@ func (p *Plan) declineAll(offers []mesos.Offer, reason Reason) {
 type candidate struct {
 	offer    *mesos.Offer
 	left     []mesos.Resource // what claims and launches leave of the offer
-	launches []Launch
+	launches []plannedLaunch
 	reason   Reason // why the latest round launched nothing on it
 }
 
-// decision is the working state of one call to Decide. Its counts include the live executors and the launches that it
+// decision is the working state of one call to decideOffers. Its counts include the live executors and the launches that it
 // has planned so far.
 type decision struct {
-	Situation
+	offerSituation
 	totals        []*fsm.ProfileTotal   // App.Totals, in the order in which the profiles are served
 	live          map[uint32]int64      // number of executors, by profile
 	taskSlots     map[profileHost]int64 // how many tasks the executors can run at a time
@@ -145,7 +146,7 @@ type decision struct {
 	launched      int                   // number of planned launches
 	planned       fsm.Usage             // what the planned launches add to the application's usage
 	localitySince time.Time             // when the wait for preferred hosts began
-	retryMs       int64                 // Plan.Retry in Unix milliseconds; 0 if there is none
+	retryMs       int64                 // offerPlan.Retry in Unix milliseconds; 0 if there is none
 }
 
 // retryBy ensures that the plan's Retry is no later than ms, in log time.
@@ -157,8 +158,8 @@ func (d *decision) retryBy(ms int64) {
 
 // newDecision counts the live executors of a situation. Those that are being replaced early are left out, so that their
 // replacements can start.
-func newDecision(s Situation) *decision {
-	d := &decision{Situation: s, live: make(map[uint32]int64), taskSlots: make(map[profileHost]int64), nextNumber: s.App.NextNumber}
+func newDecision(s offerSituation) *decision {
+	d := &decision{offerSituation: s, live: make(map[uint32]int64), taskSlots: make(map[profileHost]int64), nextNumber: s.App.NextNumber}
 	// Profiles that need GPUs go first, because the others could fill the agents with GPUs.
 	d.totals = slices.Clone(s.App.Totals)
 	gpuRank := func(t *fsm.ProfileTotal) int64 { return min(t.Gpus, 1) } // equal for all profiles with GPUs
@@ -204,7 +205,7 @@ const (
 func (d *decision) round(candidates []*candidate, localOnly bool) bool {
 	launched := false
 	for _, c := range candidates {
-		c.reason = ReasonLimit
+		c.reason = framework.ReasonLimit
 		for _, p := range d.totals {
 			if d.live[p.Profile] >= p.Total || (localOnly && d.unservedTasks(p, c.offer.Hostname) <= 0) {
 				continue
@@ -229,7 +230,7 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 	borrowable := d.allowed.MaxBorrowable(c.offer.AgentID.Value, c.left, d.planned)
 	// An executor without a fixed size takes all offered cores that spark.cores.max and the planner allow.
 	if required.cores == 0 {
-		required.cores = min(offeredCores, settings.MaxCores-d.cores, d.allowed.MaxCores(d.planned), borrowable.MilliCores/1000)
+		required.cores = min(offeredCores, settings.maxCores-d.cores, d.allowed.MaxCores(d.planned), borrowable.MilliCores/1000)
 		if maxNonPreemptible := d.allowed.MaxNonPreemptible; maxNonPreemptible != nil && d.launched == 0 {
 			required.cores = min(required.cores, maxNonPreemptible(c.offer.AgentID.Value).MilliCores/1000)
 		}
@@ -242,9 +243,9 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 	offeredGPUs := int64(math.Floor(mesosutil.ScalarSum(c.left, mesosGPU)))
 	switch {
 	case required.gpus > offeredGPUs:
-		return required, ReasonGPUs
+		return required, framework.ReasonGPUs
 	case required.gpus > 0 && settings.MaxGPUs > 0 && required.gpus+d.gpus > settings.MaxGPUs:
-		return required, ReasonMaxGPUs
+		return required, framework.ReasonMaxGPUs
 	case required.gpus == 0 && settings.ExecutorGPUs == 0:
 		allowedGPUs := max(0, settings.MaxGPUs-d.gpus)
 		required.gpus = min(allowedGPUs, offeredGPUs)
@@ -254,9 +255,9 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 	notBefore := d.App.NotBeforeMs(c.offer.AgentID.Value)
 	switch {
 	case d.MaxLaunches > 0 && d.launched >= d.MaxLaunches:
-		return required, ReasonBatch
-	case d.cores >= settings.MaxCores || (required.cores > 0 && required.cores+d.cores > settings.MaxCores):
-		return required, ReasonMaxCores
+		return required, framework.ReasonBatch
+	case d.cores >= settings.maxCores || (required.cores > 0 && required.cores+d.cores > settings.maxCores):
+		return required, framework.ReasonMaxCores
 	case !d.allowed.Allows(d.planned.Plus(settings.minExecutorUsage(p))):
 		return required, reasonOverLimit
 	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(c.offer.AgentID.Value, settings.minExecutorUsage(p)):
@@ -264,22 +265,22 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 	case !borrowable.Contains(room.OfUsage(settings.minExecutorUsage(p))):
 		return required, reasonFirm
 	case required.lacksCustom(c.left):
-		return required, ReasonResources
+		return required, framework.ReasonResources
 	case required.cores <= 0 || required.cores > offeredCores:
-		return required, ReasonCores
+		return required, framework.ReasonCores
 	case float64(required.memMiB) > mesosutil.ScalarSum(c.left, "mem"):
-		return required, ReasonMemory
+		return required, framework.ReasonMemory
 	case exclusionOf(d.App, c.offer.AgentID.Value, host, d.Now.UnixMilli()) != nil, d.isBarred(c.offer, p):
-		return required, ReasonExcluded
+		return required, framework.ReasonExcluded
 	case c.offer.Unavailability != nil:
-		return required, ReasonMaintenance
+		return required, framework.ReasonMaintenance
 	case notBefore != 0 && notBefore > d.Now.UnixMilli():
 		d.retryBy(notBefore)
-		return required, ReasonDropped
+		return required, framework.ReasonDropped
 	case len(settings.Ports) > 0 && !mesosutil.CheckPorts(settings.Ports, mesosutil.RangeValues(c.left, mesosutil.PortsResource)):
-		return required, ReasonPorts
+		return required, framework.ReasonPorts
 	case !d.localityAllows(p, host):
-		return required, ReasonLocality
+		return required, framework.ReasonLocality
 	}
 	return required, ""
 }
@@ -295,7 +296,7 @@ func (d *decision) isBarred(o *mesos.Offer, p *fsm.ProfileTotal) bool {
 
 // launch plans an executor on an offer that fit has accepted, and takes its resources out of the offer.
 func (d *decision) launch(c *candidate, p *fsm.ProfileTotal, n *need) {
-	l := Launch{Number: d.nextNumber, Profile: p.Profile, Cores: n.cores, MemMiB: n.memMiB, HeapMiB: p.HeapMib, GPUs: n.gpus}
+	l := plannedLaunch{Number: d.nextNumber, Profile: p.Profile, Cores: n.cores, MemMiB: n.memMiB, HeapMiB: p.HeapMib, GPUs: n.gpus}
 	l.Resources = c.take(l.Resources, "cpus", n.cores)
 	l.Resources = c.take(l.Resources, "mem", n.memMiB)
 	if rest, used, err := mesosutil.PartitionPortResources(d.Settings.Ports, c.left); err == nil {
@@ -325,7 +326,7 @@ func (c *candidate) take(taken []mesos.Resource, name string, amount int64) []me
 // would still lack.
 func (d *decision) reasonGivenClaims(c *candidate) Reason {
 	reason := c.reason
-	if reason != ReasonCores && reason != ReasonMemory && reason != ReasonGPUs {
+	if reason != framework.ReasonCores && reason != framework.ReasonMemory && reason != framework.ReasonGPUs {
 		return reason
 	}
 	claimed, claim := d.allowed.ClaimedByOthers(c.offer.AgentID.Value, c.offer.Resources)
@@ -339,11 +340,11 @@ func (d *decision) reasonGivenClaims(c *candidate) Reason {
 		case free.Contains(smallest.Size):
 			return reasonClaimed
 		case free.GPUs < smallest.GPUs:
-			reason = ReasonGPUs
+			reason = framework.ReasonGPUs
 		case free.MilliCores < smallest.MilliCores:
-			reason = ReasonCores
+			reason = framework.ReasonCores
 		default:
-			reason = ReasonMemory
+			reason = framework.ReasonMemory
 		}
 	}
 	return reason
@@ -353,7 +354,7 @@ func (d *decision) reasonGivenClaims(c *candidate) Reason {
 // executors. The request has no sizes if the application could not launch anyway.
 func (d *decision) request() board.Request {
 	req := board.Request{App: d.App, Idle: len(d.Live) == 0}
-	if d.App.Stopped || d.cores >= d.Settings.MaxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {
+	if d.App.Stopped || d.cores >= d.Settings.maxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {
 		return req
 	}
 	for _, p := range d.totals {

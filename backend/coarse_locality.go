@@ -42,7 +42,7 @@ func (d *decision) unservedTasks(p *fsm.ProfileTotal, host string) int64 {
 // nearData returns the candidates on hosts that have unserved tasks, starting with the host that has the most.
 func (d *decision) nearData(candidates []*candidate) []*candidate {
 	hasPreferredHosts := func(p *fsm.ProfileTotal) bool { return len(p.Hosts) > 0 }
-	if !d.Settings.DynamicAllocation || (len(d.App.Hosts) == 0 && !slices.ContainsFunc(d.App.Totals, hasPreferredHosts)) {
+	if !d.Settings.dynamicAllocation || (len(d.App.Hosts) == 0 && !slices.ContainsFunc(d.App.Totals, hasPreferredHosts)) {
 		return nil
 	}
 	unserved := make(map[*candidate]int64)
@@ -61,14 +61,14 @@ func (d *decision) nearData(candidates []*candidate) []*candidate {
 // localityAllows reports whether an executor may be placed on a host: the host has unserved tasks, no host is
 // preferred, or the locality wait has expired. Otherwise, it schedules a retry for the end of the wait.
 func (d *decision) localityAllows(p *fsm.ProfileTotal, host string) bool {
-	if !d.Settings.DynamicAllocation || len(p.Hosts)+len(d.App.Hosts) == 0 || d.unservedTasks(p, host) > 0 {
+	if !d.Settings.dynamicAllocation || len(p.Hosts)+len(d.App.Hosts) == 0 || d.unservedTasks(p, host) > 0 {
 		return true
 	}
-	deadline := d.localitySince.Add(d.Settings.LocalityWait)
+	deadline := d.localitySince.Add(d.Settings.localityWait)
 	// Count from the latest request for executors if the state has its time, so that a new leader continues the wait.
 	if requestedMs := d.App.TotalsClockMs; requestedMs != 0 {
-		deadline = time.UnixMilli(requestedMs).Add(d.Settings.LocalityWait)
-		if latestEnd := d.localitySince.Add(maxLocalityWaits * d.Settings.LocalityWait); latestEnd.Before(deadline) {
+		deadline = time.UnixMilli(requestedMs).Add(d.Settings.localityWait)
+		if latestEnd := d.localitySince.Add(maxLocalityWaits * d.Settings.localityWait); latestEnd.Before(deadline) {
 			deadline = latestEnd
 		}
 	}

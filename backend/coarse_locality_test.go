@@ -27,7 +27,7 @@ func TestExecutorsGoWhereTheDataIs(t *testing.T) {
 		{"requests do not prolong the wait forever", []float64{1, 0, 9}, 0, 3 * wait, "o1 cpus:1;mem:1408, o2 executor limit reached, o3 cpus:1;mem:1408, o3 cpus:1;mem:1408, o3 cpus:1;mem:1408"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			plan := Decide(Situation{
+			plan := decideOffers(offerSituation{
 				App: &fsm.App{
 					Totals: []*fsm.ProfileTotal{{Total: 4, Hosts: PreferredHosts(map[string]int{"hosts1": 1, "hosts2": 6, "hosts3": 0})}}, TotalsClockMs: now.Add(-c.waited).UnixMilli(),
 				},

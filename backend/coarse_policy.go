@@ -41,8 +41,8 @@ type coarsePolicy struct {
 	app     *application
 	session *framework.Session
 
-	launching     bool      // see Plan.Launching
-	localitySince time.Time // see Plan.LocalitySince
+	launching     bool      // see offerPlan.Launching
+	localitySince time.Time // see offerPlan.LocalitySince
 	largest       Room      // the maximum of each resource in any one offer so far
 	noGPUsSince   time.Time // when a profile began to wait for an offer with GPUs; zero if none does
 	rebuildAt     time.Time // see rebuildAfter
@@ -79,7 +79,7 @@ func (p *coarsePolicy) Drain(ctx context.Context, agents map[string]time.Time) (
 	if len(body.Agents) == 0 { // nothing new to announce
 		return true, nil
 	}
-	r, err := p.session.Writer().Write(ctx, fsm.NumberAnnounceMaintenance, body)
+	r, err := p.session.Writer().Write(ctx, fsmpb.NumberAnnounceMaintenance, body)
 	if err != nil {
 		return false, fmt.Errorf("commit the maintenance of agents: %w", err)
 	}
@@ -129,7 +129,7 @@ func (p *coarsePolicy) Changed(ctx context.Context, c *fsm.Change) error {
 	switch c.Event {
 	case "totals":
 		p.session.Revive()
-		return p.app.cfg.failpoint(ctx, FailTotalsCommitted)
+		return p.app.cfg.failpoint(ctx, framework.FailTotalsCommitted)
 	case "admit":
 		p.session.Revive()
 	}
@@ -167,7 +167,7 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		p.session.WakeIn(wait)
 		return framework.DemandNone, nil
 	}
-	sit := Situation{
+	sit := offerSituation{
 		App: a, Settings: p.app.settings, Offers: p.session.Offers(), Now: p.app.cfg.LogTime(),
 		Launching: p.launching, LocalitySince: p.localitySince, MaxLaunches: launchesPerStep,
 		Live: slices.Collect(liveOf(p.app.cfg.State.View(), a.ID)),
@@ -184,7 +184,7 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	}
 	// d was counted before this step's launches. Committing them causes another step, which withdraws the demand if it
 	// is met.
-	if a.Stopped || !d.wantsAny() || d.cores >= p.app.settings.MaxCores {
+	if a.Stopped || !d.wantsAny() || d.cores >= p.app.settings.maxCores {
 		p.app.trimAgents()
 		return framework.DemandNone, nil
 	}
@@ -216,16 +216,16 @@ func (p *coarsePolicy) resubscribeForGPUs(d *decision) error {
 }
 
 // useOffers decides on the offers in sit, declines the unused ones, and launches executors on the rest.
-func (p *coarsePolicy) useOffers(ctx context.Context, sit Situation) error {
+func (p *coarsePolicy) useOffers(ctx context.Context, sit offerSituation) error {
 	p.app.cfg.Logger.Debug(fmt.Sprintf("Received %d resource offers.", len(sit.Offers)))
 	p.observeOffers(sit.Offers)
-	var plan Plan
+	var plan offerPlan
 	// Decide inside a grant: from then until EndGrant, the planner counts the launches as if they were committed, so
 	// that no other job is given the same room.
 	member := p.app.member.Load()
 	member.BeginGrant(sit.App, func(allowed planner.Allowance) planner.Grant {
 		sit.allowed, sit.member = allowed, member
-		plan = Decide(sit)
+		plan = decideOffers(sit)
 		return planner.Grant{Launches: plan.intents()}
 	})
 	defer member.EndGrant()
@@ -241,7 +241,7 @@ func (p *coarsePolicy) useOffers(ctx context.Context, sit Situation) error {
 		p.session.ReviveIn(plan.Retry.Sub(sit.Now)) // the refusal of these offers may last longer
 	}
 	// Offers that were declined only because of launchesPerStep are needed again at once.
-	if slices.ContainsFunc(plan.Declines, func(d Decline) bool { return d.Reason == ReasonBatch }) {
+	if slices.ContainsFunc(plan.Declines, func(d declinedOffer) bool { return d.Reason == framework.ReasonBatch }) {
 		p.session.Revive()
 	}
 	return nil
@@ -257,13 +257,15 @@ func (p *coarsePolicy) observeOffers(offers []mesos.Offer) {
 
 // updateStatus counts a plan's declined offers. If the plan launches nothing, it also sets the application's problem
 // when all offered agents are excluded, or when an executor is too large for every agent.
-func (p *coarsePolicy) updateStatus(a *fsm.App, live []*fsm.Executor, plan Plan) {
+func (p *coarsePolicy) updateStatus(a *fsm.App, live []*fsm.Executor, plan offerPlan) {
 	p.app.countDeclines(plan.Declines)
 	p.app.setProblem(nil)
 	if len(plan.Accepts) > 0 {
 		return
 	}
-	hasOtherReason := func(d Decline) bool { return d.Reason != ReasonExcluded && d.Reason != ReasonMaintenance }
+	hasOtherReason := func(d declinedOffer) bool {
+		return d.Reason != framework.ReasonExcluded && d.Reason != framework.ReasonMaintenance
+	}
 	if len(plan.Declines) > 0 && !slices.ContainsFunc(plan.Declines, hasOtherReason) {
 		p.app.setProblem(ErrAllExcluded)
 		return
@@ -292,7 +294,7 @@ func (p *coarsePolicy) updateStatus(a *fsm.App, live []*fsm.Executor, plan Plan)
 // launch builds the tasks of a plan, commits their intents, and then sends ACCEPT for those that the state machine has
 // accepted. If the leader dies after the commit, its successor finds the intents and asks Mesos what has become of
 // them.
-func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error {
+func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan offerPlan) error {
 	if len(plan.Accepts) == 0 {
 		return nil
 	}
@@ -303,7 +305,7 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 		p.rebuildAt = p.app.cfg.Clock().Add(rebuildAfter)
 		p.session.WakeIn(0)
 		for _, accept := range plan.Accepts {
-			p.session.Decline(p.app.settings.Refuse.Offer, accept.OfferID)
+			p.session.Decline(p.app.settings.refuse.Offer, accept.OfferID)
 		}
 		return nil
 	}
@@ -335,7 +337,7 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 
 // buildTasks returns the Mesos tasks for each of a plan's accepts. It runs before the intents are committed, so that
 // none is committed for a task that cannot be built.
-func (p *coarsePolicy) buildTasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, error) {
+func (p *coarsePolicy) buildTasks(a *fsm.App, plan offerPlan) ([][]mesos.TaskInfo, error) {
 	out := make([][]mesos.TaskInfo, len(plan.Accepts))
 	for i, acc := range plan.Accepts {
 		for n := range acc.Launches {
@@ -353,7 +355,7 @@ func (p *coarsePolicy) buildTasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, er
 }
 
 // intents returns the launches of a plan in the form that the log stores, ordered by executor number.
-func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
+func (p *offerPlan) intents() (all []*fsmpb.ExecutorLaunch) {
 	for _, acc := range p.Accepts {
 		for _, l := range acc.Launches {
 			all = append(all, &fsmpb.ExecutorLaunch{
@@ -369,13 +371,13 @@ func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
 // commitIntents commits the intents of a plan as one entry, and returns the IDs of the tasks that may be launched. The
 // state machine checks each intent again, and may reject it, for example if the total or a limit has been lowered since
 // the decision. uploads tells, by task ID, which executors fetch uploaded files.
-func (p *coarsePolicy) commitIntents(ctx context.Context, a *fsm.App, plan Plan, uploads map[string]bool) (map[string]bool, error) {
+func (p *coarsePolicy) commitIntents(ctx context.Context, a *fsm.App, plan offerPlan, uploads map[string]bool) (map[string]bool, error) {
 	body := &fsmpb.LaunchExecutors{AppId: a.ID, Launches: plan.intents()}
 	for _, l := range body.Launches {
 		l.Uploads = uploads[strconv.FormatUint(l.Number, 10)]
 	}
 	began := time.Now()
-	r, err := p.session.Writer().Write(ctx, fsm.NumberLaunchExecutors, body)
+	r, err := p.session.Writer().Write(ctx, fsmpb.NumberLaunchExecutors, body)
 	if err != nil {
 		return nil, fmt.Errorf("commit launch intents: %w", err)
 	}

@@ -29,7 +29,7 @@ type need struct {
 // need returns what an executor of a resource profile needs. Cores and memory default to the application's. GPUs and
 // custom resources do so only for the default profile.
 func (s *Settings) need(t *fsm.ProfileTotal) need {
-	n := need{cores: cmp.Or(t.Cores, s.ExecutorCores), memMiB: cmp.Or(t.MemMib, s.MemoryMiB), gpus: t.Gpus}
+	n := need{cores: cmp.Or(t.Cores, s.executorCores), memMiB: cmp.Or(t.MemMib, s.MemoryMiB), gpus: t.Gpus}
 	if t.Profile == 0 {
 		n.gpus = cmp.Or(t.Gpus, s.ExecutorGPUs)
 		n.custom = s.customResources

@@ -51,19 +51,19 @@ func newShuffleRegistrations(app *application) *shuffleRegistrations {
 // application uses no shuffle service. It does not block.
 func (s *shuffleRegistrations) register(agentID, host, frameworkID string) {
 	settings := s.app.settings
-	if !settings.ShuffleService || s.app.cfg.Shuffle == nil || s.agents[agentID] {
+	if !settings.shuffleService || s.app.cfg.Shuffle == nil || s.agents[agentID] {
 		return
 	}
 	s.agents[agentID] = true
-	addr := sparkconf.Host(host) + ":" + strconv.FormatInt(settings.ShufflePort, 10)
+	addr := sparkconf.Host(host) + ":" + strconv.FormatInt(settings.shufflePort, 10)
 	s.work.Go(func() {
 		const minBackoff, backoffCeiling = 100 * time.Millisecond, 30 * time.Second
 		// Retry about as often as heartbeats are due, so that the service does not give the application up in between.
-		interval := max(settings.ShuffleHeartbeat, 2*minBackoff)
+		interval := max(settings.shuffleHeartbeat, 2*minBackoff)
 		backoff := retry.Exponential{Min: minBackoff, Max: min(interval, backoffCeiling)}
 		for s.ctx.Err() == nil {
 			began := time.Now()
-			err := s.app.cfg.Shuffle.Register(s.ctx, addr, frameworkID, settings.ShuffleTimeout, settings.ShuffleHeartbeat)
+			err := s.app.cfg.Shuffle.Register(s.ctx, addr, frameworkID, settings.shuffleTimeout, settings.shuffleHeartbeat)
 			if time.Since(began) > time.Minute { // the registration had succeeded, so reset the backoff
 				backoff.Reset()
 			}
@@ -95,7 +95,7 @@ func (s *shuffleRegistrations) close() {
 // first.
 func (s *Settings) withShuffleLocalDirs(env []mesos.Environment_Variable, appID string) []mesos.Environment_Variable {
 	const name = "SPARK_LOCAL_DIRS" // Spark prefers it to spark.local.dir
-	if !s.ShuffleService || s.conf.Text(sparkconf.ExecutorEnv.Name+"SPARK_EXECUTOR_DIRS", "") != "" ||
+	if !s.shuffleService || s.conf.Text(sparkconf.ExecutorEnv.Name+"SPARK_EXECUTOR_DIRS", "") != "" ||
 		len(appID) > 200 || strings.ContainsAny(appID, "/,\x00") { // no directory can have this name
 		return env
 	}

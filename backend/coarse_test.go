@@ -15,9 +15,11 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -98,7 +100,7 @@ func TestSupportsSparkSchedulerMinRegisteredResourcesRatio(t *testing.T) {
 	s.do(s.ExecutorRegistered("0", 1))
 	assert.Equal(t, "ready after", s.SufficientResourcesRegistered(), true)
 	s.mesos.Update("0", "s1", mesos.TASK_FAILED)
-	wait.Until(t, "not ready again", func() bool { return !s.SufficientResourcesRegistered() })
+	testutil.WaitUntil(t, "not ready again", func() bool { return !s.SufficientResourcesRegistered() })
 }
 
 func TestSupportsDataLocalityWithDynamicAllocation(t *testing.T) {
@@ -151,7 +153,7 @@ func TestAnAgentWithTwoFailuresGetsNoMoreExecutors(t *testing.T) {
 	s.launched("o2")
 	assert.Equal(t, "refusal", s.refused("o1"), unset)
 	st := s.Status()
-	assert.Equal(t, "count", st.HeldBack[ReasonExcluded], 1)
+	assert.Equal(t, "count", st.HeldBack[framework.ReasonExcluded], 1)
 	if len(st.Exclusions) != 1 || st.Exclusions[0].AgentId != "s1" || st.Exclusions[0].Failures != 2 {
 		t.Errorf("exclusions = %v, want only agent s1, with 2 failures", st.Exclusions)
 	}
@@ -162,7 +164,7 @@ func TestAnAgentWithTwoFailuresGetsNoMoreExecutors(t *testing.T) {
 	again.ID.Value = "again"
 	s.offer(again)
 	s.refused("again")
-	wait.Until(t, "the problem", func() bool { return errors.Is(s.Status().Problem, ErrAllExcluded) })
+	testutil.WaitUntil(t, "the problem", func() bool { return errors.Is(s.Status().Problem, ErrAllExcluded) })
 }
 
 func TestImpossibleRequestsAreRefused(t *testing.T) {
@@ -269,7 +271,7 @@ func TestALaunchThatMesosDidNotTakeIsNotHeldAgainstTheAgent(t *testing.T) {
 	s.launchesFail(mesosutil.ErrStaleOffer)
 	s.offer(offerOf("1", execMem, 4))
 	s.in("0", fsm.ExecutorLost)
-	wait.Until(t, "the count of drops", func() bool {
+	testutil.WaitUntil(t, "the count of drops", func() bool {
 		x := s.Status().Exclusions
 		return len(x) == 1 && x[0].Drops == 1 && x[0].Failures == 0 && !x[0].Excluded
 	})
@@ -281,7 +283,7 @@ func TestALaunchWithoutAnAnswerIsFenced(t *testing.T) {
 	s.launchesFail(mesosutil.ErrCallOutcomeUnknown)
 	s.offer(offerOf("1", execMem, 4))
 	<-first.Ended
-	wait.Until(t, "another subscription", func() bool { return s.Status().Subscribed })
+	testutil.WaitUntil(t, "another subscription", func() bool { return s.Status().Subscribed })
 	s.in("0", fsm.ExecutorLaunching) // until Mesos says what became of it
 }
 
@@ -318,7 +320,7 @@ func TestProfilesHaveResourcesOfTheirOwn(t *testing.T) {
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 2, Total: 1, Cores: 3, HeapMiB: 2048, GPUs: 1}}}))
 	s.offer(offerOf("1", 8192, 8))
 	s.refused("o1")
-	assert.Equal(t, "count", s.Status().HeldBack[ReasonGPUs], 1)
+	assert.Equal(t, "count", s.Status().HeldBack[framework.ReasonGPUs], 1)
 	s.offer(offerOf("2", 8192, 8, gpusOf(2)))
 	tasks := s.launched("o2")
 	if len(tasks) != 1 || sum(tasks[0], "cpus") != 3 || sum(tasks[0], "mem") != 2432 || sum(tasks[0], "gpus") != 1 {
@@ -351,16 +353,16 @@ func TestStatusSaysThatAnExecutorFitsNoAgent(t *testing.T) {
 	s.offer(offerOf("1", execMem, 4))
 	s.refused("o1")
 	var large *OversizedError
-	wait.Until(t, "the problem", func() bool { return errors.As(s.Status().Problem, &large) })
+	testutil.WaitUntil(t, "the problem", func() bool { return errors.As(s.Status().Problem, &large) })
 	if large.Cores != 16 || large.LargestCores != 4 {
 		t.Errorf("the problem reports %v cores needed and %v on the largest agent, want 16 and 4", large.Cores, large.LargestCores)
 	}
-	if s.Status().HeldBack[ReasonCores] != 1 {
+	if s.Status().HeldBack[framework.ReasonCores] != 1 {
 		t.Errorf("held back = %v, want 1 offer for lack of cores", s.Status().HeldBack)
 	}
 	s.offer(offerOf("2", execMem, 16))
 	s.launched("o2")
-	wait.Until(t, "the problem to go away", func() bool { return s.Status().Problem == nil })
+	testutil.WaitUntil(t, "the problem to go away", func() bool { return s.Status().Problem == nil })
 }
 
 func TestARaisedTotalRevivesOffersAndAnIdleApplicationSuppressesThem(t *testing.T) {
@@ -428,7 +430,7 @@ func TestARemovedFrameworkEndsTheApplication(t *testing.T) {
 	s.launched("o1")
 	s.mesos.End <- scheduler.ErrFrameworkRemoved
 	s.in("0", fsm.ExecutorLost)
-	wait.Until(t, "the reason", func() bool { return errors.Is(s.Status().Err, ErrFrameworkRemoved) })
+	testutil.WaitUntil(t, "the reason", func() bool { return errors.Is(s.Status().Err, ErrFrameworkRemoved) })
 	tasks.wantTold(t, "errors", func(f *fakeTasks) []string { return f.errors }, "Mesos error: mesos has removed the framework")
 }
 
@@ -454,7 +456,7 @@ func TestAWatcherFollowsOnlyTheExecutorsOfItsApplication(t *testing.T) {
 		assert.Equal(t, "events", len(events), 1)
 		assert.Equal(t, "the launch", <-events, fmt.Sprint("hosts1 ", fsm.ExecutorLaunching))
 		s.cfg.Log.(*fake.Log).WithoutFeed(func() {
-			_, err := s.propose(t.Context(), fsm.NumberKillExecutors, s.killCommand([]string{"0"}))
+			_, err := s.propose(t.Context(), fsmpb.NumberKillExecutors, s.killCommand([]string{"0"}))
 			s.do(err)
 		})
 		assert.Equal(t, "the executor after a gap", <-events, fmt.Sprint("hosts1 ", fsm.ExecutorDraining))

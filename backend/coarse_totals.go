@@ -46,7 +46,7 @@ type Totals struct {
 // Errors: *InvalidError for an impossible request; ErrNotStarted; ErrStopped; errors from the log, including
 // raftstore.ErrOutcomeUnknown.
 func (c *Coarse) RequestTotalExecutors(ctx context.Context, want Totals) error {
-	totals, err := c.settings.ProfileTotals(want)
+	totals, err := c.settings.profileTotals(want)
 	if err != nil {
 		return err
 	}
@@ -55,15 +55,15 @@ func (c *Coarse) RequestTotalExecutors(ctx context.Context, want Totals) error {
 		body.Excluded = &fsmpb.Hosts{Names: want.ExcludedHosts}
 	}
 	c.cfg.Logger.Info(fmt.Sprintf("Capping the total amount of executors to %d", want.Executors))
-	r, err := c.request(ctx, fsm.NumberSetTotals, body)
+	r, err := c.request(ctx, fsmpb.NumberSetTotals, body)
 	if r != nil && fsm.Code(r.Code) == fsm.CodeMalformed {
 		return &InvalidError{Key: "totals", Reason: r.Message}
 	}
 	return err
 }
 
-// ProfileTotals converts a request to the form that the log stores. Errors: *InvalidError.
-func (s *Settings) ProfileTotals(want Totals) ([]*fsm.ProfileTotal, error) {
+// profileTotals converts a request to the form that the log stores. Errors: *InvalidError.
+func (s *Settings) profileTotals(want Totals) ([]*fsm.ProfileTotal, error) {
 	out := []*fsm.ProfileTotal{{Total: int64(want.Executors), Hosts: PreferredHosts(want.Hosts)}}
 	for _, p := range want.Profiles {
 		if p.ID == 0 {
@@ -92,9 +92,9 @@ func (s *Settings) CompleteTotals(totals []*fsm.ProfileTotal) error {
 		case t.Profile == 0 && (t.Cores != 0 || t.HeapMib != 0 || t.Gpus != 0 || t.Resources != ""):
 			return &InvalidError{Key: "Profile.ID", Reason: "0 is the default profile, " +
 				"which takes its resources from the application's properties; use another ID"}
-		case t.Cores > s.MaxCores && t.Total > 0:
+		case t.Cores > s.maxCores && t.Total > 0:
 			return &InvalidError{Key: "Profile.Cores", Reason: fmt.Sprintf(
-				"an executor of %d cores can never start under spark.cores.max, which allows %d", t.Cores, s.MaxCores)}
+				"an executor of %d cores can never start under spark.cores.max, which allows %d", t.Cores, s.maxCores)}
 		case s.MaxGPUs > 0 && t.Gpus > s.MaxGPUs && t.Total > 0:
 			return &InvalidError{Key: "Profile.GPUs", Reason: fmt.Sprintf(
 				"an executor with %d GPUs can never start under spark.mesos.gpus.max=%d", t.Gpus, s.MaxGPUs)}

@@ -44,7 +44,7 @@ func invalidKey(err error) string {
 }
 
 func TestAProfileIsStoredWithItsOwnMemoryAndHosts(t *testing.T) {
-	totals, err := settingsOf(t, nil).ProfileTotals(Totals{
+	totals, err := settingsOf(t, nil).profileTotals(Totals{
 		Executors: 1, Hosts: map[string]int{"default": 1}, ProfileHosts: map[uint32]map[string]int{2: {"own": 1}},
 		Profiles: []Profile{
 			{ID: 1, Total: 2, Cores: 3, HeapMiB: 2000, OverheadMiB: 100, GPUs: 4, Resources: "fpga:5"},

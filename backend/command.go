@@ -11,7 +11,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -143,7 +143,7 @@ func (s *Settings) withUserSetup(line string) *string {
 // preamble returns the commands that an executor runs first: they check that its secret files exist and, in an image,
 // choose where it keeps its data.
 func (s *Settings) preamble() string {
-	return container.RequireSecretFiles(s.secrets) + s.useSandboxForData()
+	return spark.RequireSecretFiles(s.secrets) + s.useSandboxForData()
 }
 
 // useSandboxForData returns the commands that make an executor in an image keep its data in its sandbox.
@@ -151,7 +151,7 @@ func (s *Settings) useSandboxForData() string {
 	if s.container.Image == "" {
 		return ""
 	}
-	return container.WritableSandbox(s.container.Containerizer) + `export SPARK_LOCAL_DIRS="${SPARK_LOCAL_DIRS:-$MESOS_SANDBOX}"; `
+	return spark.WritableSandbox(s.container.Containerizer) + `export SPARK_LOCAL_DIRS="${SPARK_LOCAL_DIRS:-$MESOS_SANDBOX}"; `
 }
 
 // enterSandbox returns the command that changes to the sandbox, which has the fetched files. Only a command in an image
@@ -206,7 +206,7 @@ func (s *Settings) executorEnv(e ExecutorSpec) map[string]string {
 		env["OMP_NUM_THREADS"] = strconv.Itoa(int(math.Ceil(s.taskCPUs)))
 	}
 	maps.Copy(env, sparkconf.ExecutorEnv.Get(s.conf))
-	if user := cmp.Or(s.context.TaskUser, s.User); user != "" && env["SPARK_USER"] == "" {
+	if user := cmp.Or(s.context.TaskUser, s.user); user != "" && env["SPARK_USER"] == "" {
 		env["SPARK_USER"] = user
 	}
 	for name, link := range e.Logs {

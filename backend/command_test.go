@@ -10,10 +10,10 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 func settingsOf(t testing.TB, change func(*Context), pairs ...string) *Settings {
@@ -127,7 +127,7 @@ func TestExecutorTaskMatchesSpark(t *testing.T) {
 		{secret + "values=user,key " + secret + "filenames=/fa,/fb", `"container_path":"/fb","source":{"type":"SECRET","secret":{"type":"VALUE","value":{"data":"a2V5"}}}`},
 	} {
 		s := settingsOf(t, nil, pairs(c.conf)...)
-		task, err := s.taskInfo(&Launch{Number: 7, Cores: 2}, &Accept{Host: "h"}, &fsm.Framework{ID: "FW"}, s.Command)
+		task, err := s.taskInfo(&plannedLaunch{Number: 7, Cores: 2}, &acceptedOffer{Host: "h"}, &fsm.Framework{ID: "FW"}, s.Command)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -309,7 +309,7 @@ func TestAnExecutorsSetupFollowsItsProperties(t *testing.T) {
 	assert.Contains(t, command("").GetValue(), "SharedArchiveFile")
 	assert.NotContains(t, command("spark.executor.extraJavaOptions=-Xshare:off").GetValue(), "SharedArchiveFile")
 	assert.NotContains(t, command("spark.mesos.executor.docker.image=i spark.mesos.executor.home=$SPARK_HOME").GetValue(), "$start")
-	links := settingsOf(t, nil, "spark.mesos.proxy.baseURL", "http://ui").logLinks(sandbox.File{AgentID: "s1"}, nil)
+	links := settingsOf(t, nil, "spark.mesos.proxy.baseURL", "http://ui").logLinks(mesosapi.TaskFile{AgentID: "s1"}, nil)
 	assert.Contains(t, links["sandbox"], "http://ui", "s1")
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/timedlog"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -59,9 +59,16 @@ type Feed = framework.Feed
 // Mesos is the scheduler client that a leader needs. *scheduler.Client implements it.
 type Mesos = framework.Mesos
 
-// Timing holds a leader's timeouts and retry intervals for Mesos: KillAgain, ReconcileAgain,
-// ReconcileEvery, LaunchQuiet, ReviveEvery, SuppressAfter and Resubscribe. Package internal/framework
-// describes them. 0 means the default.
+// Timing holds a leader's timeouts and retry intervals for Mesos. Each field is a duration, and 0 means the default.
+//
+//   - KillAgain (2 s) and ReconcileAgain (1 s) are the first delays before a kill or a reconciliation is repeated. Later
+//     ones are longer.
+//   - ReconcileEvery (15 min) is how often Mesos is asked about all tasks.
+//   - LaunchQuiet (10 s) is how long a launched task may have no status before Mesos is asked about it.
+//   - ReviveEvery (100 ms) is the minimum time between two REVIVE calls.
+//   - SuppressAfter (5 s) is how long nothing must be needed before offers are suppressed.
+//   - Resubscribe (15 s) is the delay before subscribing again after Mesos has rejected the subscription, or another
+//     scheduler has taken it over.
 type Timing = framework.Timing
 
 // MesosFactory creates the scheduler client for one subscription. framework.ID is the committed
@@ -124,8 +131,8 @@ type Config struct {
 	// Turns is a semaphore that limits how many applications subscribe at the same time. A program
 	// that runs many of them gives them all the same buffered channel. Optional.
 	Turns chan struct{}
-	// Claims is how the application leaves room for other jobs. Package host sets it.
-	Claims board.Handle
+	// Claims is how the application leaves room for other jobs. Only a dispatcher node sets it.
+	Claims Claims
 
 	// RequestWait bounds how long a request waits for a leader. Default 10 s.
 	RequestWait time.Duration
@@ -149,16 +156,8 @@ type Config struct {
 	Failpoint func(ctx context.Context, name string) error
 }
 
-// The names that Config.Failpoint is called with.
-const (
-	FailSubscribed      = framework.FailSubscribed
-	FailTotalsCommitted = "totals-committed" // the leader has seen them, but not acted yet
-	FailIntentCommitted = framework.FailIntentCommitted
-	FailAccepted        = framework.FailAccepted
-	FailStatusReceived  = framework.FailStatusReceived
-	FailStatusCommitted = framework.FailStatusCommitted
-	FailKillCommitted   = framework.FailKillCommitted
-)
+// Claims connects an application to the planner of a dispatcher node. The zero value leaves room for nobody.
+type Claims = board.Handle
 
 // withDefaults validates c for a mode. It returns a copy with the defaults filled in, the parsed properties, and the
 // builders to use. NewMesos, Command and Executor stay as the program has given them.
@@ -177,7 +176,7 @@ func (c Config) withDefaults(m mode) (_ Config, _ *Settings, build executorBuild
 	if err := c.validate(settings); err != nil {
 		return c, nil, build, err
 	}
-	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default())).With("app", c.AppID)
+	c.Logger = syncutil.NewTimedLogger(cmp.Or(c.Logger, slog.Default())).With("app", c.AppID)
 	c.logWarnings(settings, m)
 	if err := c.checkDriverAddress(settings, m); err != nil {
 		return c, nil, build, err
@@ -292,7 +291,7 @@ func (c *Config) logWarnings(settings *Settings, m mode) {
 			c.Logger.Warn("property " + r.Key + ": " + r.Text)
 		}
 	}
-	if settings.ShuffleService && c.Shuffle == nil {
+	if settings.shuffleService && c.Shuffle == nil {
 		c.Logger.Warn("spark.shuffle.service.enabled is true, but Config.Shuffle is not set: " +
 			"the shuffle services will not learn when the application ends; see package shuffle/registrar")
 	}

@@ -14,6 +14,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/dockerfixture"
@@ -83,13 +84,13 @@ func TestExecutorsWaitForThePortsThatTheyPublish(t *testing.T) {
 	s := newSuite(t, published...)
 	s.offer(offerOf("1", 2000, 1, portsOf(31006, 31999)))
 	s.refused("o1")
-	assert.Equal(t, "agents without the ports", s.Shortage().Agents[ReasonPorts], 1)
+	assert.Equal(t, "agents without the ports", s.Shortage().Agents[framework.ReasonPorts], 1)
 
 	set := fineSettings(t, Context{SparkHome: "/p"}, append(slices.Clone(published), "spark.blockManager.port", "7000")...)
 	running := &fsm.App{AgentExecutors: []*fsm.AgentExecutor{{AgentId: "s2"}}} // its executor has the port
 	offers := []mesos.Offer{offerOf("1", 2000, 2, portsOf(31006, 31999)), offerOf("2", 2000, 2), offerOf("3", 2000, 2, portsOf(31005, 31005))}
 	p := classifyOffers(running, set, offers, time.UnixMilli(1), func(string) bool { return false })
-	if len(p.declines) != 1 || p.declines[0].OfferID != "o1" || p.declines[0].Reason != ReasonPorts {
+	if len(p.declines) != 1 || p.declines[0].OfferID != "o1" || p.declines[0].Reason != framework.ReasonPorts {
 		t.Errorf("declines = %+v, want only o1, for lack of ports", p.declines)
 	}
 }

@@ -8,10 +8,11 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func manyOffers(n int, mem, cpus float64) []mesos.Offer {
@@ -26,11 +27,11 @@ func TestAnUnusedOfferTakesNoAllocation(t *testing.T) {
 	const agents = 1000
 	app := &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}
 	small := manyOffers(agents, execMem, 1)
-	coarse := Situation{App: app, Settings: settingsOf(t, nil, "spark.executor.cores", "2"), Offers: small, Now: time.UnixMilli(1)}
+	coarse := offerSituation{App: app, Settings: settingsOf(t, nil, "spark.executor.cores", "2"), Offers: small, Now: time.UnixMilli(1)}
 	s := newFineSuite(t, nil)
 	policy, large := newFinePolicy(s.Fine, nil), manyOffers(agents, execMem, 4)
 	for name, round := range map[string]func() int{
-		"coarse-grained": func() int { return len(Decide(coarse).Declines) },
+		"coarse-grained": func() int { return len(decideOffers(coarse).Declines) },
 		"fine-grained": func() int {
 			p := classifyOffers(app, s.settings, large, coarse.Now, func(string) bool { return false })
 			_, err := policy.describeExecutors(app, &p)
@@ -53,15 +54,15 @@ func TestAnIdleApplicationForgetsALargeCluster(t *testing.T) {
 		return agents
 	}
 	s.offer(manyOffers(2*maxAgentsWhenIdle, 1, 1)...)
-	wait.Until(t, "all agents to be known", func() bool { return known() == 2*maxAgentsWhenIdle })
+	testutil.WaitUntil(t, "all agents to be known", func() bool { return known() == 2*maxAgentsWhenIdle })
 	s.offer(offerOf("large", execMem, 1))
 	s.launched("olarge")
-	wait.Until(t, "them to be forgotten", func() bool { return known() == 0 })
+	testutil.WaitUntil(t, "them to be forgotten", func() bool { return known() == 0 })
 }
 
 func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
-	var plan Plan
-	plan.declineAll(manyOffers(maxAgents, 1, 1), ReasonCores)
+	var plan offerPlan
+	plan.declineAll(manyOffers(maxAgents, 1, 1), framework.ReasonCores)
 	shared := board.New(board.Config{State: fsm.New()})
 	apps, total := make([]application, 50), 0
 	for i := range apps {
@@ -75,7 +76,7 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 	knows := func(c *application, agents int) {
 		t.Helper()
 		counts, _, partial := c.countAgents(new(fsm.App), Room{}, time.UnixMilli(1))
-		assert.Equal(t, "agents", counts[ReasonCores], agents)
+		assert.Equal(t, "agents", counts[framework.ReasonCores], agents)
 		assert.Equal(t, "partial", partial, agents < maxAgents)
 	}
 	knows(first, maxAgents)

@@ -2,7 +2,20 @@
 // number of executors running for an application; Fine runs each task of an application as a Mesos
 // task. Both continue when the process that runs them dies.
 //
-// To write a framework of your own, start with Replicate, which keeps your state in the same log.
+// # Which way to take
+//
+//   - To run Spark applications, you need no Go. Start the dispatcher's nodes, and give Spark the
+//     plug-in; see docs/applications.md.
+//   - To write a framework of your own, call [Replicate] with a [Program]. It opens the log, and
+//     keeps your state there too; see docs/library/frameworks.md.
+//   - If your scheduler keeps its state elsewhere, open a log yourself, and call [New] for executors
+//     or [NewFine] for tasks, as shown below.
+//   - If your program chooses its backend by master URL, as Spark does, register [MesosManager],
+//     a [ClusterManager], with [Managers]. It calls New or NewFine for you.
+//
+// Package backendtest runs a cluster of backends inside a test.
+//
+// # A backend on your own log
 //
 // In Spark, the scheduler backend is part of the driver, and executors die with it. Here, the
 // requested and the running executors are replicated state:
@@ -25,7 +38,7 @@
 //
 // # Differences from Spark
 //
-// Settings, placement (Decide), the executor's command, container and labels, and the log
+// Settings, placement, the executor's command, container and labels, and the log
 // messages follow MesosCoarseGrainedSchedulerBackend of Spark 3.5. These known defects are
 // fixed:
 //
@@ -70,7 +83,4 @@
 //   - Task ids that are not numbers are refused.
 //
 // Leave raftstore.Config.Version at 0, which stands for fsm.CommandVersion.
-//
-// ClusterManager and Managers choose a backend by master URL, as in Spark. Package backendtest
-// runs a cluster of backends inside a test.
 package backend

@@ -32,8 +32,8 @@ func TestAnExplicitDriverURLIsValidatedAndUsedUnchanged(t *testing.T) {
 			t.Errorf("driver URL %.60q: got error %v, want an InvalidError for DriverURL", text, err)
 		case host != "" && err != nil:
 			t.Errorf("the valid driver URL %q was refused: %v", text, err)
-		case host != "" && (s.DriverURL != text || s.Framework.Hostname != host):
-			t.Errorf("driver URL %q became %q with host %q, want it unchanged with host %q", text, s.DriverURL, s.Framework.Hostname, host)
+		case host != "" && (s.driverURL != text || s.Framework.Hostname != host):
+			t.Errorf("driver URL %q became %q with host %q, want it unchanged with host %q", text, s.driverURL, s.Framework.Hostname, host)
 		}
 	}
 	state := fsm.New()

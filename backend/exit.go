@@ -84,8 +84,7 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 }
 
 // wasAskedToEnd reports whether a finished executor had been killed, drained or preempted. Its Reason then says so, and is
-// otherwise a copy of Mesos' message. Stored records have no field
-// that covers all of these cases. e.Last must not be nil.
+// otherwise a copy of Mesos' message. Stored records have no field that covers all of these cases. e.Last must not be nil.
 func wasAskedToEnd(e *fsm.Executor) bool { return e.Reason != e.Last.Message }
 
 // leftOnRequest reports whether an executor that had to leave its agent did so: it exited cleanly, or Mesos killed it

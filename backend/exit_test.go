@@ -7,6 +7,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -38,7 +39,7 @@ func TestExitStatusDecidesWhetherTheApplicationCausedAnExit(t *testing.T) {
 	} {
 		status := &fsm.Status{Message: c.message, Reason: int32(c.reason), HasReason: c.reason != 0}
 		status.State = int32(map[fsm.ExecutorState]fsm.TaskState{
-			fsm.ExecutorFinished: fsm.TaskFinished, fsm.ExecutorFailed: fsm.TaskFailed, fsm.ExecutorLost: fsm.TaskError,
+			fsm.ExecutorFinished: fsmpb.TaskFinished, fsm.ExecutorFailed: fsmpb.TaskFailed, fsm.ExecutorLost: fsmpb.TaskError,
 		}[c.state])
 		if got, ended := ExitOf(&fsm.Executor{State: c.state, Last: status, Reason: c.message}); got != c.want || !ended {
 			t.Errorf("%s: %+v, want %+v", c.what, got, c.want)
@@ -64,7 +65,7 @@ func TestAnExecutorThatLeavesOnRequestIsNotTheApplicationsFault(t *testing.T) {
 		want   bool
 	}{{0, 0, false}, {1, 0, true}, {143, mesos.REASON_AGENT_DRAINING, false}, {0, mesos.REASON_CONTAINER_LIMITATION_MEMORY, true}} {
 		exit, _ := ExitOf(&fsm.Executor{State: fsm.ExecutorFailed, LeaveReason: "maintenance", Last: &fsm.Status{
-			State: int32(fsm.TaskFailed), Message: fmt.Sprint("Command exited with status ", c.code),
+			State: int32(fsmpb.TaskFailed), Message: fmt.Sprint("Command exited with status ", c.code),
 			Reason: int32(c.reason), HasReason: c.reason != 0,
 		}})
 		assert.Equal(t, fmt.Sprint("the application is blamed for ", c.code, " with ", c.reason), exit.CausedByApp, c.want)

@@ -11,13 +11,13 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // recordingLog remembers the latest command of each kind.
 type recordingLog struct {
 	Log
-	bodies sync.Map // by fsm.Number
+	bodies sync.Map // by fsmpb.Number
 }
 
 func (l *recordingLog) Propose(ctx context.Context, data []byte) ([]byte, error) {
@@ -25,16 +25,16 @@ func (l *recordingLog) Propose(ctx context.Context, data []byte) ([]byte, error)
 	if err := proto.Unmarshal(data, &c); err != nil {
 		return nil, err
 	}
-	l.bodies.Store(fsm.Number(c.Number), c.Body)
+	l.bodies.Store(fsmpb.Number(c.Number), c.Body)
 	return l.Log.Propose(ctx, data)
 }
 
 // take decodes the latest command with this number into body, and forgets it.
-func take[M proto.Message](t *testing.T, l *recordingLog, n fsm.Number, body M) M {
+func take[M proto.Message](t *testing.T, l *recordingLog, n fsmpb.Number, body M) M {
 	t.Helper()
 	data, found := l.bodies.LoadAndDelete(n)
 	if !found {
-		t.Fatalf("%s was not proposed", n.Name())
+		t.Fatalf("%s was not proposed", fsm.CommandName(n))
 	}
 	if err := proto.Unmarshal(data.([]byte), body); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func recordingSuite(t *testing.T, pairs ...string) (*suite, *recordingLog) {
 func TestEveryFieldOfARegistrationIsPassedOn(t *testing.T) {
 	_, log := recordingSuite(t, "spark.mesos.driver.frameworkId", "fw")
 	// Only hosted applications have a Spec. At first there is only the default profile.
-	fill.Written(t, take(t, log, fsm.NumberRegisterApp, new(fsmpb.RegisterApp)),
+	testutil.WritesEveryField(t, take(t, log, fsmpb.NumberRegisterApp, new(fsmpb.RegisterApp)),
 		"Spec Options Totals.Profile Totals.Cores Totals.HeapMib Totals.MemMib Totals.Gpus Totals.Hosts Totals.Resources")
 }
 
@@ -61,23 +61,23 @@ func TestEveryFieldOfTheTotalsIsPassedOn(t *testing.T) {
 			p.Resources += ":1"
 		}
 		s.do(s.RequestTotalExecutors(t.Context(), *want))
-		return take(t, log, fsm.NumberSetTotals, new(fsmpb.SetTotals))
+		return take(t, log, fsmpb.NumberSetTotals, new(fsmpb.SetTotals))
 	}
 	totals := func() *Totals {
-		want := fill.New[Totals]()
+		want := testutil.Filled[Totals]()
 		want.ProfileHosts = map[uint32]map[string]int{want.Profiles[0].ID: {"h": 1}}
 		return want
 	}
-	fill.Reads(t, totals, command, "")
+	testutil.ReadsEveryField(t, totals, command, "")
 	c := command(totals())
-	c.Totals = c.Totals[1:]                // without the default profile
-	fill.Written(t, c, "Hosts KeepTotals") // for older nodes, and for hosted applications
+	c.Totals = c.Totals[1:]                             // without the default profile
+	testutil.WritesEveryField(t, c, "Hosts KeepTotals") // for older nodes, and for hosted applications
 }
 
 func TestEveryFieldOfAnExclusionIsPassedOn(t *testing.T) {
 	s, log := recordingSuite(t)
 	s.do(s.ExcludeHost(t.Context(), "h", time.Hour, "slow disk"))
-	fill.Written(t, take(t, log, fsm.NumberExcludeHost, new(fsmpb.ExcludeHost)), "AgentId Lift")
+	testutil.WritesEveryField(t, take(t, log, fsmpb.NumberExcludeHost, new(fsmpb.ExcludeHost)), "AgentId Lift")
 }
 
 func TestEveryFieldOfALaunchIsRecorded(t *testing.T) {
@@ -89,6 +89,6 @@ func TestEveryFieldOfALaunchIsRecorded(t *testing.T) {
 	if !found {
 		t.Fatal("the second executor is missing")
 	}
-	fill.Written(t, e, "Uploads CPUs Name First Key Ports "+ // only for tasks
+	testutil.WritesEveryField(t, e, "Uploads CPUs Name First Key Ports "+ // only for tasks
 		"StartedMs RunningMs RunningClockMs EndedMs EndSeq Last Dropped Reason MaintenanceMs LeaveReason LeaveByMs PreemptedBy KillClockMs") // set later
 }

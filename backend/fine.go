@@ -76,7 +76,7 @@ func (f *Fine) Start(ctx context.Context) error {
 	}
 	before := f.cfg.State.View()
 	err := f.start(ctx, func(ctx context.Context) { f.followChanges(ctx, before, f.notifyRemoved) }, &fsmpb.RegisterApp{
-		AppId: f.cfg.AppID, Name: f.settings.AppName, User: f.settings.User, FrameworkId: f.settings.Framework.ID,
+		AppId: f.cfg.AppID, Name: f.settings.AppName, User: f.settings.user, FrameworkId: f.settings.Framework.ID,
 		Checkpoint: f.settings.Framework.Checkpoint,
 	})
 	if a, found := f.current(); err == nil && found && len(a.Totals) > 0 {
@@ -141,7 +141,7 @@ func (f *Fine) ReviveOffers() {
 }
 
 // DefaultParallelism returns spark.default.parallelism, or 8 if that is unset.
-func (f *Fine) DefaultParallelism() int { return int(f.settings.DefaultParallelism) }
+func (f *Fine) DefaultParallelism() int { return int(f.settings.defaultParallelism) }
 
 // MaxNumConcurrentTasks returns 0, as in Spark, because the number of concurrent tasks depends on
 // future offers. This mode therefore does not support barrier stages.

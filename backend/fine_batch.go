@@ -11,7 +11,7 @@ import (
 )
 
 // This file keeps the tasks for one agent within the size of one call to Mesos. It limits the cores that the scheduler
-// is shown, and drops the tasks that are too many all the same.
+// is shown, and drops the tasks that still do not fit.
 
 // maxFineAccept is the maximum size of the tasks in one ACCEPT, in bytes of protobuf. It leaves room for JSON, in which
 // their data is a third longer.

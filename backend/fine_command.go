@@ -8,7 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -37,8 +37,8 @@ const fineExecutorClass = "org.apache.spark.executor.MesosExecutorBackend"
 // noFetcherCache is the argument that keeps Mesos from caching a file that it fetches.
 const noFetcherCache = false
 
-// TaskExecutorClass is the main class of Context.TaskExecutor.
-const TaskExecutorClass = "io.github.hadispatcher.spark.executor.TaskExecutor"
+// taskExecutorClass is the main class of Context.TaskExecutor.
+const taskExecutorClass = "io.github.hadispatcher.spark.executor.TaskExecutor"
 
 // AgentExecutor describes an executor that runs Context.TaskExecutor if that is set, and otherwise the
 // one that Spark's fine-grained backend starts.
@@ -47,7 +47,7 @@ func (s *Settings) AgentExecutor(e AgentExecutorSpec) (*mesos.ExecutorInfo, erro
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := container.SecretVariables(s.container, s.secrets)
+	secrets, err := spark.SecretVariables(s.container, s.secrets)
 	if err != nil {
 		return nil, toInvalidError(err, "")
 	}
@@ -98,12 +98,12 @@ func (s *Settings) fineCommandLine() (string, []mesos.CommandInfo_URI, error) {
 // taskExecutorLine returns the command that runs Context.TaskExecutor, and the Spark package to fetch, if any. The
 // command writes the jar to the sandbox, or to a temporary directory if the image's user cannot write there, and runs
 // it with spark-class. That script only knows Spark's own executors, but Java runs the first class on its command line,
-// so TaskExecutorClass is passed as the last JVM option.
+// so taskExecutorClass is passed as the last JVM option.
 func (s *Settings) taskExecutorLine() (string, []mesos.CommandInfo_URI, error) {
 	const jar = `"$dir/ha-dispatcher-executor.jar"`
 	installJar := `dir=$PWD; [ -w "$dir" ] || dir=$(mktemp -d); ` + mesosutil.WriteFile(s.context.TaskExecutor, jar) + " && " +
 		"export SPARK_EXECUTOR_CLASSPATH=" + jar + `"${SPARK_EXECUTOR_CLASSPATH:+:$SPARK_EXECUTOR_CLASSPATH}" ` +
-		fmt.Sprintf(`SPARK_EXECUTOR_OPTS="$SPARK_EXECUTOR_OPTS -XX:MaxHeapSize=%dm %s" && `, s.HeapMiB, TaskExecutorClass)
+		fmt.Sprintf(`SPARK_EXECUTOR_OPTS="$SPARK_EXECUTOR_OPTS -XX:MaxHeapSize=%dm %s" && `, s.HeapMiB, taskExecutorClass)
 	line, uris, err := s.sparkClassCommand(noArchive, "")
 	if err != nil {
 		return "", nil, err

@@ -42,8 +42,8 @@ func TestFineGrainedExecutorStartsWithoutLibmesos(t *testing.T) {
 		t.Fatalf("the executor's command ended with %v, want success and 4 lines of output:\n%s", err, out)
 	}
 	assert.Equal(t, "the class for the script", lines[0], executorClass)
-	if !strings.HasSuffix(lines[1], " -XX:MaxHeapSize=700m "+TaskExecutorClass) {
-		t.Errorf("options = %s, want them to end in -XX:MaxHeapSize=700m %s", lines[1], TaskExecutorClass)
+	if !strings.HasSuffix(lines[1], " -XX:MaxHeapSize=700m "+taskExecutorClass) {
+		t.Errorf("options = %s, want them to end in -XX:MaxHeapSize=700m %s", lines[1], taskExecutorClass)
 	}
 	if !strings.HasSuffix(lines[2], "/ha-dispatcher-executor.jar:/my.jar") {
 		t.Errorf("class path %s", lines[2])

@@ -11,21 +11,14 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // This file matches offers and tasks in fine-grained mode, without side effects outside the plan. classifyOffers finds
 // the agents that could run a task, workerOffers presents them to the task scheduler, and assign checks the tasks that
 // it returns and takes their resources out of the offers.
-
-// The reasons that apply only to fine-grained mode.
-const (
-	ReasonNoTask   Reason = "no task for it"
-	ReasonLost     Reason = "its executor is gone"
-	ReasonOther    Reason = "its executor was started with other settings"
-	ReasonUnknown  Reason = "an executor from before is still there"
-	ReasonExecutor Reason = "its executor cannot be described"
-)
 
 // epsilon absorbs floating-point error in sums of scalar resources, which Mesos counts in thousandths.
 const epsilon = 1e-9
@@ -66,11 +59,11 @@ func (ao *agentOffers) offerIDs() []string {
 // later check moves some of them to declines.
 type finePlan struct {
 	usable         []*agentOffers // in the order of the offers
-	declines       []Decline
-	accepts        []Accept // what the tasks leave of each agent, for the Shortage; they have no Launches
-	retryMs        int64    // the log time at which declined offers may become useful; 0 if there is no such time
-	exhaustsLimits bool     // the usable offers leave no room for another executor under the limits
-	gpusLeft       int      // how many more GPUs spark.mesos.gpus.max allows
+	declines       []declinedOffer
+	accepts        []acceptedOffer // what the tasks leave of each agent, for the Shortage; they have no Launches
+	retryMs        int64           // the log time at which declined offers may become useful; 0 if there is no such time
+	exhaustsLimits bool            // the usable offers leave no room for another executor under the limits
+	gpusLeft       int             // how many more GPUs spark.mesos.gpus.max allows
 }
 
 // mergeOffers groups offers by agent, in the order of each agent's first offer. It does not modify the offers.
@@ -99,7 +92,7 @@ func mergeOffers(offers []mesos.Offer) []*agentOffers {
 // classifyOffers returns a plan in which each agent is either usable for a task or declined. now is the log time, and
 // lost reports whether the loss of an agent's executor is still being handled. It is pure.
 func classifyOffers(a *fsm.App, settings *Settings, offers []mesos.Offer, now time.Time, lost func(agentID string) bool) finePlan {
-	p := finePlan{declines: make([]Decline, 0, len(offers))}
+	p := finePlan{declines: make([]declinedOffer, 0, len(offers))}
 	for _, ao := range mergeOffers(offers) {
 		ao.executor = a.OnAgent(ao.agentID)
 		ao.running = ao.listsExecutor(ao.agentID)
@@ -107,29 +100,29 @@ func classifyOffers(a *fsm.App, settings *Settings, offers []mesos.Offer, now ti
 		switch {
 		case a.Stopped:
 			// The state machine would reject the launches anyway.
-			p.decline(ao, ReasonStopping, nil)
+			p.decline(ao, framework.ReasonStopping, nil)
 		case a.Excluded(AnyHost, AnyHost, now.UnixMilli()) != nil:
-			p.decline(ao, ReasonPaused, nil)
+			p.decline(ao, framework.ReasonPaused, nil)
 		case exclusionOf(a, ao.agentID, ao.host, now.UnixMilli()) != nil:
-			p.decline(ao, ReasonExcluded, nil)
+			p.decline(ao, framework.ReasonExcluded, nil)
 		case !settings.Constraints.Match(ao.offers[0].Attributes):
-			p.decline(ao, ReasonConstraints, &settings.Refuse.UnmetConstraints)
+			p.decline(ao, framework.ReasonConstraints, &settings.refuse.UnmetConstraints)
 		case ao.offers[0].Unavailability != nil:
-			p.decline(ao, ReasonMaintenance, nil)
+			p.decline(ao, framework.ReasonMaintenance, nil)
 		case lost(ao.agentID):
-			p.decline(ao, ReasonLost, nil)
+			p.decline(ao, framework.ReasonLost, nil)
 		case notBefore > now.UnixMilli():
 			if p.retryMs == 0 || notBefore < p.retryMs {
 				p.retryMs = notBefore
 			}
-			p.decline(ao, ReasonDropped, nil)
+			p.decline(ao, framework.ReasonDropped, nil)
 		case ao.cpus(settings)+epsilon < settings.minOfferCPUs:
-			p.decline(ao, ReasonCores, nil)
+			p.decline(ao, framework.ReasonCores, nil)
 		case ao.executor == nil && mesosutil.ScalarSum(ao.left, "mem") < float64(settings.MemoryMiB):
-			p.decline(ao, ReasonMemory, nil)
+			p.decline(ao, framework.ReasonMemory, nil)
 		case ao.executor == nil && len(settings.Ports) > 0 &&
 			!mesosutil.CheckPorts(settings.Ports, mesosutil.RangeValues(ao.left, mesosutil.PortsResource)):
-			p.decline(ao, ReasonPorts, nil)
+			p.decline(ao, framework.ReasonPorts, nil)
 		default:
 			p.usable = append(p.usable, ao)
 		}
@@ -158,10 +151,10 @@ func (ao *agentOffers) cpus(settings *Settings) float64 {
 	return cpus
 }
 
-// coreShortage returns ReasonCores if a task of the default size does not fit, and otherwise "".
+// coreShortage returns framework.ReasonCores if a task of the default size does not fit, and otherwise "".
 func (ao *agentOffers) coreShortage(settings *Settings) Reason {
 	if ao.cpus(settings) < float64(settings.TaskCPUs) {
-		return ReasonCores
+		return framework.ReasonCores
 	}
 	return ""
 }
@@ -178,7 +171,7 @@ func (ao *agentOffers) memory(settings *Settings) int64 {
 // decline adds all offers of an agent to the declines. It does not remove the agent from p.usable.
 func (p *finePlan) decline(ao *agentOffers, reason Reason, refuse *time.Duration) {
 	for _, o := range ao.offers {
-		p.declines = append(p.declines, Decline{o.ID.Value, reason, refuse, o})
+		p.declines = append(p.declines, declinedOffer{o.ID.Value, reason, refuse, o})
 	}
 }
 
@@ -255,7 +248,7 @@ func (ao *agentOffers) place(settings *Settings, t TaskDescription, nextID uint6
 	case t.MemoryMiB < 0:
 		return "its memory must not be negative"
 	case ao == nil:
-		return fmt.Sprintf("executor %q is not among those offered", fsm.Clip(t.ExecutorID, maxMessageBytes))
+		return fmt.Sprintf("executor %q is not among those offered", fsmpb.Clip(t.ExecutorID, maxMessageBytes))
 	case t.CPUs > ao.cpus(settings)+epsilon:
 		return fmt.Sprintf("executor %s has only %g cpus left, and it needs %g", t.ExecutorID, max(0, ao.cpus(settings)), t.CPUs)
 	case t.MemoryMiB > ao.memory(settings):
@@ -269,7 +262,7 @@ func (ao *agentOffers) place(settings *Settings, t TaskDescription, nextID uint6
 		free := ao.freePorts(settings)
 		if ports = choosePorts(t.Ports, free, ao.namedPorts); ports == nil {
 			return fmt.Sprintf("it needs the ports %v, but executor %s has only %q left; check with WorkerOffer.HasPorts",
-				t.Ports, t.ExecutorID, fsm.Clip(portsText(free), 200))
+				t.Ports, t.ExecutorID, fsmpb.Clip(portsText(free), 200))
 		}
 	}
 	// The first task on an agent without an executor also pays for the executor.
@@ -301,7 +294,9 @@ func (ao *agentOffers) take(name string, amount float64) []mesos.Resource {
 
 // checkRoom returns an error if the application has no executor, and all offers of the plan are too small to start one.
 func (p *finePlan) checkRoom(a *fsm.App, settings *Settings) error {
-	hasOtherReason := func(d Decline) bool { return d.Reason != ReasonCores && d.Reason != ReasonMemory }
+	hasOtherReason := func(d declinedOffer) bool {
+		return d.Reason != framework.ReasonCores && d.Reason != framework.ReasonMemory
+	}
 	if len(a.AgentExecutors) > 0 || len(p.usable) > 0 || slices.ContainsFunc(p.declines, hasOtherReason) {
 		return nil
 	}

@@ -103,7 +103,7 @@ func TestOffersAreCalledTooSmallOnlyIfTheyAre(t *testing.T) {
 	plan := classifyOffers(new(fsm.App), set, free(1), time.Now(), neverLost)
 	assert.ErrorContains(t, plan.checkRoom(new(fsm.App), set), "too small")
 	plan = classifyOffers(&fsm.App{Stopped: true}, set, free(4), time.Now(), neverLost)
-	assert.Equal(t, "the offer to a stopped application", outcome(Plan{Declines: plan.declines}), "o1 application is stopping")
+	assert.Equal(t, "the offer to a stopped application", outcome(offerPlan{Declines: plan.declines}), "o1 application is stopping")
 	assert.NoError(t, plan.checkRoom(new(fsm.App), set))
 }
 

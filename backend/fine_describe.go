@@ -7,6 +7,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
 // This file finds the ExecutorInfo that the tasks on each offered agent must carry. It builds the description
@@ -64,7 +65,7 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan) (descriptions
 			f.fine.cfg.Logger.Error("cannot build a valid ExecutorInfo for this agent; "+
 				"declining its offers", "agent", ao.agentID, "error", err)
 			problem = err
-			plan.decline(ao, ReasonExecutor, &f.fine.settings.Refuse.Offer)
+			plan.decline(ao, framework.ReasonExecutor, &f.fine.settings.refuse.Offer)
 			return true
 		case ao.executor != nil && ao.executor.Fingerprint != desc.fingerprint:
 			problem = fmt.Errorf("the executor on %s was started with other settings or by an earlier release; "+
@@ -72,7 +73,7 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan) (descriptions
 			if !f.hasLiveTask(ao.agentID, anyTask) {
 				f.markLost(ao.agentID, "it was started with other settings", 0)
 			}
-			plan.decline(ao, ReasonOther, nil)
+			plan.decline(ao, framework.ReasonOther, nil)
 			return true
 		}
 		descriptions[ao.agentID] = desc

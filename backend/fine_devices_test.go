@@ -16,7 +16,7 @@ import (
 )
 
 func TestTasksOfOneRoundShareAnAgentsPortsButNotItsGPUs(t *testing.T) {
-	set, err := ParseFineSettings(Context{AppName: "a", SparkHome: "/s", Conf: map[string]string{"spark.mesos.gpus.max": "4"}})
+	set, err := parseSettings(Context{AppName: "a", SparkHome: "/s", Conf: map[string]string{"spark.mesos.gpus.max": "4"}}, fineGrained)
 	if err != nil {
 		t.Fatal(err)
 	}

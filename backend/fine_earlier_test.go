@@ -115,7 +115,8 @@ func TestAnExecutorThatTheLastReleaseHasNotConfinedKeepsGettingTasks(t *testing.
 
 func TestAnExecutorDoesNotGetZooKeepersPassword(t *testing.T) {
 	const master = "mesos://zk://mesos:hunter@22@zk1/mesos"
-	s := assert.Must(ParseFineSettings(Context{AppName: "app", User: "user", SparkHome: "/spark", Conf: props("spark.master", master)}))
+	sc := Context{AppName: "app", User: "user", SparkHome: "/spark", Conf: props("spark.master", master)}
+	s := assert.Must(parseSettings(sc, fineGrained))
 	spec := AgentExecutorSpec{AppID: "app", ExecutorID: "agent", Host: "host"}
 	info := assert.Must(s.AgentExecutor(spec))
 	assert.Contains(t, string(info.Data), "mesos://zk://zk1/mesos")

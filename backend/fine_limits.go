@@ -128,7 +128,7 @@ func (f *finePolicy) applyLimits(a *fsm.App, plan *finePlan, allowed planner.All
 		f.spareSince = time.Time{}
 	case !allowed.Allows(sum.Plus(settings.taskSize(withNewExecutor))): // none if the scheduler uses these offers; see recordChoice
 		plan.exhaustsLimits = true
-	case !spread && slices.ContainsFunc(plan.declines, func(d Decline) bool { return d.Reason == reasonOverLimit }):
+	case !spread && slices.ContainsFunc(plan.declines, func(d declinedOffer) bool { return d.Reason == reasonOverLimit }):
 		// There is room, so ask for the declined agents again when executors may spread to them.
 		f.session.ReviveIn(wait)
 	}

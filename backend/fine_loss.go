@@ -242,8 +242,8 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 			f.session.WakeIn(loss.deadline.Sub(now))
 			continue
 		}
-		r, err := f.session.Writer().Write(ctx, fsm.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{
-			AppId: a.ID, AgentId: agent, First: loss.firstTask, Reason: fsm.Clip(loss.reason, maxMessageBytes),
+		r, err := f.session.Writer().Write(ctx, fsmpb.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{
+			AppId: a.ID, AgentId: agent, First: loss.firstTask, Reason: fsmpb.Clip(loss.reason, maxMessageBytes),
 		})
 		if err == nil {
 			err = fsm.ResultError(r)

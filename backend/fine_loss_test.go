@@ -6,7 +6,6 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -112,7 +111,7 @@ func TestNoTaskStartsWhereItMayNotRun(t *testing.T) {
 			if exclusion == nil {
 				o.Unavailability = &mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()}}
 			} else {
-				_, err := s.propose(s.t.Context(), fsm.NumberExcludeHost, exclusion)
+				_, err := s.propose(s.t.Context(), fsmpb.NumberExcludeHost, exclusion)
 				s.do(err)
 			}
 			s.give(TaskDescription{ID: 2, ExecutorID: "s2"})
@@ -136,7 +135,7 @@ func TestAnExecutorThatIsKilledDuringItsLossDoesNotBlockItsAgent(t *testing.T) {
 	withTask(t, "by an operator", func(s *fineSuite) {
 		s.executorExits()
 		pass(time.Second)
-		_, err := s.propose(s.t.Context(), fsm.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{AppId: "app", AgentId: "s1", First: 1})
+		_, err := s.propose(s.t.Context(), fsmpb.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{AppId: "app", AgentId: "s1", First: 1})
 		s.do(err)
 		pass(time.Second)
 		s.run(2, "1")

@@ -12,9 +12,10 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -147,8 +148,9 @@ func TestOffersThatNoTaskCanUseAreDeclined(t *testing.T) {
 	for _, o := range []string{"o2", "o3", "o4"} {
 		assert.Equal(t, "refusal of "+o, s.refused(o), unset)
 	}
-	for reason, want := range map[Reason]uint64{ReasonConstraints: 1, ReasonCores: 1, ReasonMemory: 1, ReasonNoTask: 1} {
-		wait.Until(t, string(reason), func() bool { return s.Status().HeldBack[reason] == want })
+	for reason, want := range map[Reason]uint64{framework.ReasonConstraints: 1, framework.ReasonCores: 1, framework.ReasonMemory: 1,
+		framework.ReasonNoTask: 1} {
+		testutil.WaitUntil(t, string(reason), func() bool { return s.Status().HeldBack[reason] == want })
 	}
 }
 
@@ -166,7 +168,7 @@ func TestOffersRevealWhichExecutorsAreRunning(t *testing.T) {
 	s.offer(o)
 	assert.Equal(t, "refusal", s.refused("o2"), unset)
 	s.called("SHUTDOWN", 1)
-	assert.Equal(t, "held back", s.Status().HeldBack[ReasonUnknown], 1)
+	assert.Equal(t, "held back", s.Status().HeldBack[framework.ReasonUnknown], 1)
 }
 
 func TestAnExecutorThatCannotBeDescribedIsAProblem(t *testing.T) {

@@ -104,7 +104,7 @@ func (f *finePolicy) StatusCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResu
 	code := fsm.Code(res.Code)
 	if !isNumber || code == fsm.CodeUnknownTask || code.Refused() {
 		f.fine.cfg.Logger.Warn("received a status update for a task that is unknown to this "+
-			"application", "task", fsm.Clip(st.TaskID.Value, maxMessageBytes))
+			"application", "task", fsmpb.Clip(st.TaskID.Value, maxMessageBytes))
 		return
 	}
 	f.observeStatus(st, code)
@@ -187,7 +187,7 @@ func (f *finePolicy) declineBarred(a *fsm.App, plan *finePlan) {
 	plan.usable = slices.DeleteFunc(plan.usable, func(ao *agentOffers) bool {
 		barred := ao.executor == nil && f.fine.member.Load().IsBarred(a, executor, ao.agentID, ao.host)
 		if barred {
-			plan.decline(ao, ReasonExcluded, nil)
+			plan.decline(ao, framework.ReasonExcluded, nil)
 		}
 		return barred
 	})
@@ -234,7 +234,7 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 
 	// Record why the other offers are unused, and return them.
 	f.fine.countDeclines(plan.declines)
-	outcome := &Plan{Accepts: plan.accepts, Declines: plan.declines}
+	outcome := &offerPlan{Accepts: plan.accepts, Declines: plan.declines}
 	f.fine.rememberAgents(outcome)
 	f.fine.yieldClaimedAgents(allowed, outcome)
 	f.fine.decline(ctx, f.session, plan.declines)
@@ -270,11 +270,11 @@ func (f *finePolicy) checkExecutors(ctx context.Context, plan *finePlan) {
 			if !f.session.SparesUnknownTasks() {
 				f.shutDown(ctx, ao.agentID)
 			}
-			plan.decline(ao, ReasonUnknown, nil)
+			plan.decline(ao, framework.ReasonUnknown, nil)
 			return true
 		case ao.executor != nil && !ao.running && !f.hasLiveTask(ao.agentID, anyTask):
 			f.markLost(ao.agentID, "mesos does not know it any more", 0)
-			plan.decline(ao, ReasonLost, nil)
+			plan.decline(ao, framework.ReasonLost, nil)
 			return true
 		}
 		return false
@@ -293,20 +293,20 @@ func (f *finePolicy) launch(
 	var accepts []framework.Accept
 	for i, ao := range plan.usable {
 		if len(ao.tasks) == 0 {
-			plan.decline(ao, cmp.Or(ao.coreShortage(f.fine.settings), ReasonNoTask), nil)
+			plan.decline(ao, cmp.Or(ao.coreShortage(f.fine.settings), framework.ReasonNoTask), nil)
 			continue
 		}
 		tasks := committedTasks(ao.taskInfos(descriptions[ao.agentID].info, f.fine.settings.labels), committed)
 		// Only a Program's tasks have keys. It might choose the same work and reject its launch again and again, so the
 		// agent is refused for a moment.
 		if len(tasks) == 0 && ao.tasks[0].Key != "" {
-			plan.decline(ao, ReasonNoTask, new(fineRefusal))
+			plan.decline(ao, framework.ReasonNoTask, new(fineRefusal))
 			continue
 		}
 		if committed[strconv.FormatInt(ao.tasks[0].ID, 10)] {
 			f.fine.reporter.reportExecutorAdded(ao.agentID, ao.host, workerOffers[i].Cores)
 		}
-		plan.accepts = append(plan.accepts, Accept{
+		plan.accepts = append(plan.accepts, acceptedOffer{
 			AgentID: ao.agentID, Host: ao.host, left: ao.left, reason: ao.coreShortage(f.fine.settings),
 		})
 		accepts = append(accepts, framework.Accept{
@@ -366,7 +366,7 @@ func (f *finePolicy) commitIntents(
 			launches = append(launches, &fsmpb.ExecutorLaunch{
 				Number: uint64(t.ID), AgentId: ao.agentID, Host: ao.host, Cpus: t.CPUs, MemMib: t.MemoryMiB, Name: t.Name,
 				Executor: firstTask,
-				Key:      fsm.Clip(t.Key, MaxTaskKey), Gpus: int64(t.GPUs), Ports: t.ports,
+				Key:      fsmpb.Clip(t.Key, MaxTaskKey), Gpus: int64(t.GPUs), Ports: t.ports,
 			})
 		}
 	}
@@ -396,7 +396,7 @@ func (f *finePolicy) commitIntents(
 // state machine has rejected as lost.
 func (f *finePolicy) commitChunk(ctx context.Context, body *fsmpb.LaunchTasks, committed map[string]bool) error {
 	began := time.Now()
-	r, err := f.session.Writer().Write(ctx, fsm.NumberLaunchTasks, body)
+	r, err := f.session.Writer().Write(ctx, fsmpb.NumberLaunchTasks, body)
 	if err != nil {
 		return fmt.Errorf("commit launch intents: %w", err)
 	}

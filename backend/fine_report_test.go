@@ -37,7 +37,7 @@ func (s *fineSuite) mesosAnswers(state mesos.TaskState) {
 // commitStatus commits an update as a leader does that dies before it can report it.
 func (s *fineSuite) commitStatus(id int, state mesos.TaskState) {
 	task := strconv.Itoa(id)
-	_, err := s.propose(s.t.Context(), fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+	_, err := s.propose(s.t.Context(), fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
 		AppId: "app", Statuses: []*fsm.Status{{TaskId: task, AgentId: "s1", State: int32(state), Uuid: []byte(task + state.String())}},
 	})
 	s.do(err)
@@ -87,7 +87,7 @@ func TestLateUpdatesReachTheSchedulerOnce(t *testing.T) {
 			s.restarted(func() {
 				for id := 1; id < 2010; id++ {
 					s.commitStatus(id, mesos.TASK_FINISHED)
-					_, err := s.propose(s.t.Context(), fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
+					_, err := s.propose(s.t.Context(), fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{
 						AppId: "app", Launches: []*fsmpb.ExecutorLaunch{{Number: uint64(id + 1), AgentId: "s1", Executor: 1}},
 					})
 					s.do(err)

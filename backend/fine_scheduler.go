@@ -12,9 +12,9 @@ import (
 )
 
 // FineScheduler is the TaskScheduler of a fine-grained application: the backend asks it which tasks to
-// run on the offered resources. Each node has one, but except for Error, only the leader's is called. The
-// calls come from a single goroutine, so they should return quickly. They may call the backend's methods,
-// but must not wait for Stop or Close.
+// run on the offered resources. Each node has one, but except for Error, only the leader's is called. Those
+// calls come from a single goroutine, so they should return quickly; Error comes from another one. All of them
+// may call the backend's methods, but must not wait for Stop or Close.
 //
 // ExecutorLost is called with the agent id when the Mesos executor of an agent is gone; each of its
 // tasks also gets a terminal update. Error is called on all nodes.

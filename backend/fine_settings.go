@@ -6,14 +6,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // This file has the settings that only fine-grained mode has, and the sizes of tasks that follow from them.
-
-// ParseFineSettings is like ParseSettings for an application in fine-grained mode.
-func ParseFineSettings(sc Context) (*Settings, error) { return parseSettings(sc, fineGrained) }
 
 // readFine reads the properties that only fine-grained mode has, and overrides the settings that differ in this mode.
 func (r *settingsReader) readFine(s *Settings) {
@@ -22,13 +19,13 @@ func (r *settingsReader) readFine(s *Settings) {
 	}
 	s.TaskCPUs = int64(math.Ceil(s.taskCPUs))
 	s.minOfferCPUs = float64(s.TaskCPUs)
-	s.DefaultParallelism = r.Int(sparkconf.DefaultParallelism)
+	s.defaultParallelism = r.Int(sparkconf.DefaultParallelism)
 	s.AgentExecutorCores = r.Double(sparkconf.MesosExecutorCores)
 	if s.AgentExecutorCores < 0 || s.AgentExecutorCores > math.MaxInt32 {
 		r.reject(sparkconf.MesosExecutorCores.Name, fmt.Sprintf("must be a number from 0 to %d", math.MaxInt32))
 	}
-	s.Ports = container.WithHostPorts(nil, s.container) // as in Spark, the block manager's port need not be offered
-	s.ShutdownTimeout = 0                               // no executor has anything to clean up
+	s.Ports = spark.WithHostPorts(nil, s.container) // as in Spark, the block manager's port need not be offered
+	s.shutdownTimeout = 0                           // no executor has anything to clean up
 	conf := r.Conf.Map()
 	if conf[sparkconf.AppName.Name] == "" {
 		conf[sparkconf.AppName.Name] = s.AppName

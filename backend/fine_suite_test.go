@@ -12,7 +12,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -118,7 +118,7 @@ func (s *fineSuite) give(tasks ...TaskDescription) {
 func (s *fineSuite) run(id int64, agent string) mesos.TaskInfo {
 	s.t.Helper()
 	s.give(TaskDescription{ID: id, Name: "task", ExecutorID: "s" + agent, Data: []byte("work")})
-	wait.Until(s.t, "the agent to be used again", func() bool {
+	testutil.WaitUntil(s.t, "the agent to be used again", func() bool {
 		a, found := s.state.App("app")
 		return found && a.NotBeforeMs("s"+agent) <= time.Now().UnixMilli()
 	})
@@ -145,7 +145,7 @@ func (s *fineSuite) status(id int64, agent string, state mesos.TaskState, change
 // ended waits for the end of a task to be told.
 func (s *fineSuite) ended(id int64, want mesosutil.SparkTaskState) TaskUpdate {
 	s.t.Helper()
-	wait.Until(s.t, fmt.Sprintf("the end of %d", id), func() bool { return len(s.tasks.ends()[id]) > 0 })
+	testutil.WaitUntil(s.t, fmt.Sprintf("the end of %d", id), func() bool { return len(s.tasks.ends()[id]) > 0 })
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
 	for _, u := range s.tasks.updates {
@@ -167,7 +167,7 @@ func (s *fineSuite) told(what string, list func(*fakeTasks) []string, want ...st
 func (f *fakeTasks) wantTold(t testing.TB, what string, list func(*fakeTasks) []string, want ...string) {
 	t.Helper()
 	var got []string
-	wait.Until(t, what, func() bool {
+	testutil.WaitUntil(t, what, func() bool {
 		f.note(func() { got = slices.Clone(list(f)) })
 		return len(got) >= len(want)
 	})

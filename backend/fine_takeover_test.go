@@ -9,12 +9,13 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -54,11 +55,11 @@ func outlive(t *testing.T, master string) {
 		return func() bool { return work.count() >= least }
 	}
 	first := start()
-	wait.Until(t, "the first results", some(n/4))
+	testutil.WaitUntil(t, "the first results", some(n/4))
 	first.Close()
 	executors := len(first.Status().AgentExecutors)
 	second := start()
-	wait.Until(t, "all jobs", some(n))
+	testutil.WaitUntil(t, "all jobs", some(n))
 	if got := second.Status().AgentExecutors; len(got) < executors || len(got) > 2 {
 		t.Errorf("the executors after the takeover: got %d, want %d to 2", len(got), executors)
 	}
@@ -78,8 +79,8 @@ func outlive(t *testing.T, master string) {
 type doubtfulMesos struct{ *fake.Mesos }
 
 func (m doubtfulMesos) Run(ctx context.Context) error {
-	busy := func(context.Context, string, string, []byte, any) error { return frameworklist.ErrUnanswered }
-	if _, err := frameworklist.HookOf(ctx)(ctx, frameworklist.Master{Call: busy}); err != nil {
+	busy := func(context.Context, string, string, []byte, any) error { return mesosapi.ErrUnanswered }
+	if _, err := mesosapi.HookOf(ctx)(ctx, mesosapi.Master{Call: busy}); err != nil {
 		return err
 	}
 	m.Subscribe()
@@ -100,7 +101,7 @@ func TestALeaderThatMayNotBeTheOwnerLeavesUnknownExecutorsAlone(t *testing.T) {
 		o.ExecutorIDs = []mesos.ExecutorID{{Value: "s2"}}
 		s.offer(o)
 		s.refused("o2")
-		assert.Equal(s.t, "held back", s.Status().HeldBack[ReasonUnknown], 1)
+		assert.Equal(s.t, "held back", s.Status().HeldBack[framework.ReasonUnknown], 1)
 		assert.Equal(s.t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), 0)
 	})
 }

@@ -13,11 +13,12 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -137,7 +138,7 @@ func TestAResultThatIsOnItsWayIsNotLostWithTheExecutor(t *testing.T) {
 	s.status(1, "1", mesos.TASK_FINISHED, withData("result"))
 	assert.Equal(t, "data", string(s.ended(1, mesosutil.TaskFinished).Data), "result")
 	s.told("executors lost", lostTo, "s1: executor terminated with signal 9")
-	assert.Equal(t, "held back", s.Status().HeldBack[ReasonLost], 1)
+	assert.Equal(t, "held back", s.Status().HeldBack[framework.ReasonLost], 1)
 }
 
 func TestAnExecutorEndsWhenATaskStatusReportsItTerminated(t *testing.T) {
@@ -154,7 +155,7 @@ func TestAnExecutorEndsWhenATaskStatusReportsItTerminated(t *testing.T) {
 	s.status(2, "1", mesos.TASK_GONE, because(mesos.REASON_EXECUTOR_TERMINATED))
 	s.ended(2, mesosutil.TaskFailed)
 	s.ended(3, mesosutil.TaskLost)
-	wait.Until(t, "the end of the executor", func() bool { return len(s.Status().AgentExecutors) == 0 })
+	testutil.WaitUntil(t, "the end of the executor", func() bool { return len(s.Status().AgentExecutors) == 0 })
 }
 
 // Mesos removes the executors of a killed agent at once, and only says so in the statuses of their tasks.
@@ -222,7 +223,7 @@ func TestTheTaskShortageReflectsTheLatestOffers(t *testing.T) {
 		s.give(TaskDescription{ID: 0, ExecutorID: "s1", CPUs: 7})
 		s.offer(s.offerAgain("1", "all"))
 		synctest.Wait()
-		assert.Equal(t, "full agents", s.Shortage().Agents[ReasonCores], 1)
+		assert.Equal(t, "full agents", s.Shortage().Agents[framework.ReasonCores], 1)
 		assert.Equal(t, "cores for a task", s.Shortage().Needs.Cores, 1)
 	})
 }
@@ -261,7 +262,7 @@ func TestAShutdownThatWasRequestedOfAFollowerIsNotCarriedOutWhenItLeads(t *testi
 		s.Fine = assert.Must(NewFine(s.cfg))
 		s.ShutDown("s1")
 		s.begin(s.Fine)
-		wait.Until(t, "the subscription", func() bool { return s.Status().Subscribed })
+		testutil.WaitUntil(t, "the subscription", func() bool { return s.Status().Subscribed })
 		time.Sleep(5 * time.Second)
 		assert.Equal(t, "the calls of SHUTDOWN", len(s.mesos.Calls("SHUTDOWN")), 0)
 	})
@@ -276,7 +277,7 @@ func TestALaunchThatIsDroppedStartsNoExecutor(t *testing.T) {
 		s.told("executors lost", lostTo, "s1: its first task never reached it")
 		s.offer(s.offerAgain("1", "o2"))
 		assert.Equal(t, "refusal", s.refused("o2"), unset) // for a moment
-		assert.Equal(t, "held back", s.Status().HeldBack[ReasonDropped], 1)
+		assert.Equal(t, "held back", s.Status().HeldBack[framework.ReasonDropped], 1)
 		s.called("REVIVE", 1)
 	})
 }
@@ -301,20 +302,20 @@ func TestKillTaskKillsKnownTasksAndRefusesOthers(t *testing.T) {
 func TestOffersAreRevivedOnRequest(t *testing.T) {
 	s := newFineSuite(t, nil)
 	revived := func() int { return len(s.mesos.Calls("REVIVE")) }
-	wait.Until(t, "the first REVIVE of the subscription", func() bool { return revived() == 1 })
+	testutil.WaitUntil(t, "the first REVIVE of the subscription", func() bool { return revived() == 1 })
 	s.offer(offerOf("1", execMem, 4))
 	assert.Equal(t, "refusal", s.refused("o1"), unset)
 	if revived() != 1 {
 		t.Error("revived though nobody asked")
 	}
 	s.ReviveOffers()
-	wait.Until(t, "REVIVE", func() bool { return revived() == 2 })
+	testutil.WaitUntil(t, "REVIVE", func() bool { return revived() == 2 })
 }
 
 // An application that waits asks for offers every second, which would end the filters of all agents.
 func TestAgentsThatDoNotMeetTheConstraintsStayRefused(t *testing.T) {
 	s := newFineSuite(t, nil, "spark.mesos.constraints", "rack:a")
-	wait.Until(t, "the first REVIVE of the subscription", func() bool { return len(s.mesos.Calls("REVIVE")) == 1 })
+	testutil.WaitUntil(t, "the first REVIVE of the subscription", func() bool { return len(s.mesos.Calls("REVIVE")) == 1 })
 	s.offer(offerOf("1", execMem, 4))
 	assert.Equal(t, "refusal", s.refused("o1"), 2*time.Minute)
 	s.ReviveOffers()
@@ -326,7 +327,7 @@ func TestAgentsThatDoNotMeetTheConstraintsStayRefused(t *testing.T) {
 	assert.Equal(t, "refusal", s.refused("o2"), unset)
 	assert.Equal(t, "REVIVEs", len(s.mesos.Calls("REVIVE")), 1)
 	s.ReviveOffers()
-	wait.Until(t, "REVIVE", func() bool { return len(s.mesos.Calls("REVIVE")) == 2 })
+	testutil.WaitUntil(t, "REVIVE", func() bool { return len(s.mesos.Calls("REVIVE")) == 2 })
 }
 
 func TestFineGrainedSettingsAreValidated(t *testing.T) {
@@ -336,7 +337,7 @@ func TestFineGrainedSettingsAreValidated(t *testing.T) {
 	assert.Equal(t, "sufficient", s.SufficientResourcesRegistered(), true)
 	assert.Equal(t, "application", s.ApplicationID(), s.mesos.Framework.ID)
 	set := fineSettings(t, Context{SparkHome: "/path"}, "spark.default.parallelism", "3", "spark.mesos.mesosExecutor.cores", "0.25")
-	assert.Equal(t, "parallelism", set.DefaultParallelism, 3)
+	assert.Equal(t, "parallelism", set.defaultParallelism, 3)
 	assert.Equal(t, "cores", set.AgentExecutorCores, 0.25)
 	for key, value := range map[string]string{
 		"spark.task.cpus": "0", "spark.default.parallelism": "many", "spark.mesos.mesosExecutor.cores": "-1",
@@ -390,14 +391,14 @@ func (s *fineSuite) restarted(change func()) {
 	s.Fine, err = NewFine(s.cfg)
 	s.do(err)
 	s.begin(s.Fine)
-	wait.Until(s.t, "the adoption", func() bool { return s.tasks.adoptions() > before })
-	wait.Until(s.t, "the subscription", func() bool { return s.Status().Subscribed })
+	testutil.WaitUntil(s.t, "the adoption", func() bool { return s.tasks.adoptions() > before })
+	testutil.WaitUntil(s.t, "the subscription", func() bool { return s.Status().Subscribed })
 }
 
 func TestAnApplicationCannotStartInTheOtherMode(t *testing.T) {
 	s := newFineSuite(t, nil)
 	ctx := t.Context()
-	n, body := fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Name: "n", Totals: []*fsm.ProfileTotal{{Total: 1}}}
+	n, body := fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Name: "n", Totals: []*fsm.ProfileTotal{{Total: 1}}}
 	_, err := s.propose(ctx, n, body)
 	s.do(err)
 	cfg := s.cfg
@@ -429,7 +430,7 @@ func TestStopTearsDownAFineGrainedApplication(t *testing.T) {
 func TestARemovedFrameworkIsReportedToTheScheduler(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
-	_, err := s.propose(t.Context(), fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+	_, err := s.propose(t.Context(), fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 		AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, Message: "gone"},
 	})
 	s.do(err)

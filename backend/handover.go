@@ -201,7 +201,7 @@ func (app *application) watchEligibility(ctx context.Context) {
 
 // sharedSettings returns the settings that should be equal on all nodes, for the log to compare.
 func (app *application) sharedSettings() map[string]string {
-	shared := map[string]string{"Context.User": app.settings.User}
+	shared := map[string]string{"Context.User": app.settings.user}
 	for name, value := range app.settings.context.Conf {
 		// Skip the properties that describe the node itself, and those that have a check of their own.
 		exempt := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
@@ -242,6 +242,6 @@ func (app *application) ownershipDoubt() error {
 // reinstate implements raftstore.Duty.Reinstate. It commits that the cluster takes its framework back from a copy, or
 // confirms that it is the owner.
 func (app *application) reinstate(ctx context.Context) error {
-	_, err := app.request(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{})
+	_, err := app.request(ctx, fsmpb.NumberSetRetired, &fsmpb.SetRetired{})
 	return err
 }

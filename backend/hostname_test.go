@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
 func TestSparkGetsIPv6AddressesInBrackets(t *testing.T) {
@@ -31,7 +32,7 @@ func TestHostsThatSparkNamesInBracketsAreFound(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	offers := large(1, 1, 1)
 	offers[0].Hostname, offers[1].Hostname, offers[2].Hostname = "fd00::1", "fd00::2", "fd00::3"
-	plan := Decide(Situation{
+	plan := decideOffers(offerSituation{
 		App: &fsm.App{
 			Totals:        []*fsm.ProfileTotal{{Total: 3, Hosts: PreferredHosts(map[string]int{"[fd00::1]": 1, "[fd00::2]": 1})}},
 			TotalsClockMs: now.UnixMilli(), ExcludedHosts: []string{"[fd00::2]"},
@@ -39,7 +40,8 @@ func TestHostsThatSparkNamesInBracketsAreFound(t *testing.T) {
 		Settings: settingsOf(t, nil, "spark.dynamicAllocation.enabled", "true", "spark.executor.cores", "1"),
 		Offers:   offers, Now: now, Launching: true, LocalitySince: now,
 	})
-	if got, want := outcome(plan), "o1 cpus:1;mem:1408, o2 "+string(ReasonExcluded)+", o3 "+string(ReasonLocality); got != want {
+	want := "o1 cpus:1;mem:1408, o2 " + string(framework.ReasonExcluded) + ", o3 " + string(framework.ReasonLocality)
+	if got := outcome(plan); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

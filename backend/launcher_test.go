@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -31,7 +31,7 @@ func (n *notedLauncher) all() []string {
 
 func (n *notedLauncher) wait(t *testing.T, want ...string) {
 	t.Helper()
-	wait.Until(t, "the launcher to be told", func() bool { return len(n.all()) >= len(want) })
+	testutil.WaitUntil(t, "the launcher to be told", func() bool { return len(n.all()) >= len(want) })
 	if got := n.all(); !slices.Equal(got, want) {
 		t.Errorf("the launcher was told %q, want %q", got, want)
 	}

@@ -70,7 +70,7 @@ func (app *application) newEngine(newPolicy func(*framework.Session) framework.P
 		AwaitFailures:  true,
 		Stopped:        app.isStopped,
 		NothingRunning: app.nothingRunning,
-		StopTimeout:    app.settings.ShutdownTimeout,
+		StopTimeout:    app.settings.shutdownTimeout,
 		OnRemoved:      app.onRemoved,
 		OnUnreachable:  app.onUnreachable,
 		SubscribeSlots: app.cfg.Turns,
@@ -114,7 +114,7 @@ func (app *application) ensureFrameworkID(ctx context.Context, w *framework.Writ
 	}
 	register := registrationOf(a)
 	register.FrameworkId = uuid.NewString()
-	return w.Do(ctx, fsm.NumberRegisterApp, register)
+	return w.Do(ctx, fsmpb.NumberRegisterApp, register)
 }
 
 // origin is the engine's Config.Origin: a name for the application that stays the same when StartAgain changes its

@@ -32,7 +32,7 @@ func withExecutor(t *testing.T, name string, change func(*Config), test func(*su
 }
 
 // commit writes a command as another node would.
-func (s *suite) commit(n fsm.Number, body proto.Message) {
+func (s *suite) commit(n fsmpb.Number, body proto.Message) {
 	s.t.Helper()
 	_, err := s.propose(s.t.Context(), n, body)
 	s.do(err)
@@ -40,7 +40,7 @@ func (s *suite) commit(n fsm.Number, body proto.Message) {
 
 func (s *suite) commitLaunch(app string, number uint64) {
 	launches := []*fsmpb.ExecutorLaunch{{Number: number, AgentId: "s9", Host: "hosts9"}}
-	s.commit(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: launches})
+	s.commit(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: launches})
 }
 
 func (s *suite) commitState(app string, number uint64, state fsm.TaskState) {
@@ -115,13 +115,13 @@ func TestAnApplicationIgnoresTheOthersInItsLog(t *testing.T) {
 		c.Scheduler, c.Shuffle = tasks, services
 		c.Context.Conf["spark.shuffle.service.enabled"] = "true"
 	}, func(s *suite, _ *fake.Log) {
-		s.commit(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Totals: []*fsm.ProfileTotal{{Total: 1}}})
+		s.commit(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Totals: []*fsm.ProfileTotal{{Total: 1}}})
 		s.commit(record{appID: "other"}.EventCommand(&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
 		s.commitLaunch("other", 0)
-		s.commitState("other", 0, fsm.TaskRunning)
-		s.commit(fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "other", TaskIds: []string{"0"}})
+		s.commitState("other", 0, fsmpb.TaskRunning)
+		s.commit(fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "other", TaskIds: []string{"0"}})
 		synctest.Wait()
-		s.commitState("other", 0, fsm.TaskKilled)
+		s.commitState("other", 0, fsmpb.TaskKilled)
 		synctest.Wait()
 		assert.Equal(s.t, "the number of kills", len(s.mesos.Calls("KILL")), 0)
 		assert.Equal(s.t, "the number of shuffle registrations", len(services), 0)
@@ -135,28 +135,28 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 		"live": func(s *suite) { s.commitLaunch("app", 1) },
 		"unreachable": func(s *suite) {
 			s.commitLaunch("app", 1)
-			s.commitState("app", 1, fsm.TaskRunning)
-			s.commitState("app", 1, fsm.TaskUnreachable)
+			s.commitState("app", 1, fsmpb.TaskRunning)
+			s.commitState("app", 1, fsmpb.TaskUnreachable)
 		},
 		"launched after the backup": func(s *suite) { fake.Restore(s.cfg.State, s.cfg.State) },
 		"one live and one forgotten": func(s *suite) {
 			for n := uint64(1); n <= 200; n++ {
 				s.commitLaunch("app", n)
-				s.commitState("app", n, fsm.TaskFinished)
+				s.commitState("app", n, fsmpb.TaskFinished)
 			}
 			s.commitLaunch("app", 201)
 		},
 		"forgotten": func(s *suite) {
 			for n := uint64(1); n < 210; n++ {
 				s.commitLaunch("app", n)
-				s.commitState("app", n, fsm.TaskFinished)
+				s.commitState("app", n, fsmpb.TaskFinished)
 			}
 		},
 	} {
 		withExecutor(t, name, nil, func(s *suite, log *fake.Log) {
 			s.Close()
 			log.Clocked.Store(true)
-			s.commitState("app", 0, fsm.TaskFinished)
+			s.commitState("app", 0, fsmpb.TaskFinished)
 			assert.Equal(s.t, "vacant before", s.nothingRunning(), true)
 			change(s)
 			assert.Equal(s.t, "vacant", s.nothingRunning(), false)

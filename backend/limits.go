@@ -92,10 +92,10 @@ func (s *Settings) smallestExecutor(t *fsm.ProfileTotal) (out planner.Need, elas
 // the application when it may use them, and lengthens the refusal of their offers to claimedRefusal. Mesos offers an
 // agent to only one framework in each allocation round, so many applications that asked again soon would keep the agent
 // from the job that has claimed it.
-func (app *application) yieldClaimedAgents(allowed planner.Allowance, plan *Plan) {
+func (app *application) yieldClaimedAgents(allowed planner.Allowance, plan *offerPlan) {
 	watchIfYielded := func(reason Reason, agent string) bool {
 		_, claim := allowed.ClaimedByOthers(agent, nil)
-		fullAndClaimed := claim != nil && (reason == ReasonCores || reason == ReasonMemory)
+		fullAndClaimed := claim != nil && (reason == framework.ReasonCores || reason == framework.ReasonMemory)
 		if reason != reasonFirm && reason != reasonClaimed && !fullAndClaimed {
 			return false
 		}

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -56,10 +57,10 @@ func TestExecutorsUseTheirLimitsAndNoMore(t *testing.T) {
 			conf = append(conf, "spark.executor.cores", fmt.Sprint(cores*task))
 			least = fsm.UsageOf(float64(cores*task), execMem)
 		}
-		s := Situation{Settings: settingsOf(t, nil, conf...), Now: time.UnixMilli(1), Offers: drawOffers(rt)}
+		s := offerSituation{Settings: settingsOf(t, nil, conf...), Now: time.UnixMilli(1), Offers: drawOffers(rt)}
 		s.App = &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1000}}}
 		s.allowed = drawAllowance(rt, s.Offers)
-		plan := Decide(s)
+		plan := decideOffers(s)
 
 		var sum fsm.Usage
 		onAgent := make(map[string]fsm.Usage)
@@ -92,9 +93,10 @@ func TestAnExecutorOfUnspecifiedSizeShrinksToItsLimit(t *testing.T) {
 		3:   "o1 cpus:2;mem:1408",
 		2.9: "o1 " + string(reasonOverLimit),
 	} {
-		s := Situation{Settings: settingsOf(t, nil, "spark.task.cpus", "2"), Offers: free(8), App: &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}}
+		s := offerSituation{Settings: settingsOf(t, nil, "spark.task.cpus", "2"), Offers: free(8),
+			App: &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}}
 		s.allowed.Limits = []planner.Wait{{Quota: &fsm.Quota{TotalCores: limit}, Used: fsm.UsageOf(1, 0)}}
-		assert.Equal(t, fmt.Sprint("the plan under a limit of ", limit), outcome(Decide(s)), want)
+		assert.Equal(t, fmt.Sprint("the plan under a limit of ", limit), outcome(decideOffers(s)), want)
 	}
 }
 
@@ -144,11 +146,11 @@ func TestTasksAreOfferedTheirLimitsAndNoMore(t *testing.T) {
 }
 
 func TestClaimedCoresAreNotBlamedForALackOfMemory(t *testing.T) {
-	for mem, want := range map[float64]Reason{execMem: reasonClaimed, execMem - 1: ReasonMemory} {
-		s := Situation{Settings: settingsOf(t, nil), Now: time.UnixMilli(1), Offers: []mesos.Offer{offerOf("a", mem, 4)}}
+	for mem, want := range map[float64]Reason{execMem: reasonClaimed, execMem - 1: framework.ReasonMemory} {
+		s := offerSituation{Settings: settingsOf(t, nil), Now: time.UnixMilli(1), Offers: []mesos.Offer{offerOf("a", mem, 4)}}
 		s.App = &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}
 		s.allowed.ClaimedOn = func(string, room.Size) (room.Size, *planner.Claim) { return room.Of(4, 0, 0), new(planner.Claim) }
-		if got := Decide(s).Declines[0].Reason; got != want {
+		if got := decideOffers(s).Declines[0].Reason; got != want {
 			t.Errorf("with %v MiB, the reason is %q, want %q", mem, got, want)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(executorEnv); dir != "" {
 		os.Exit(runExecutor(dir))
 	}
-	goleak.VerifyTestMain(m, wait.Closing)
+	goleak.VerifyTestMain(m, testutil.IgnoreClosing)
 }
 
 const (
@@ -128,7 +128,7 @@ func (s *suite) offer(offers ...mesos.Offer) { s.mesos.Offer(offers...) }
 // answer waits until an offer is used or declined.
 func (s *suite) answer(offer string) (c fake.Call) {
 	s.t.Helper()
-	wait.Until(s.t, "the answer to "+offer, func() bool {
+	testutil.WaitUntil(s.t, "the answer to "+offer, func() bool {
 		for _, c = range append(s.mesos.Calls("ACCEPT"), s.mesos.Calls("DECLINE")...) {
 			if slices.Contains(c.Offers, offer) || c.Name == "DECLINE" && slices.Contains(c.IDs, offer) {
 				return true
@@ -162,12 +162,12 @@ func (s *suite) refused(offer string) time.Duration {
 // called waits until Mesos has had n calls with this name.
 func (s *suite) called(name string, n int) {
 	s.t.Helper()
-	wait.Until(s.t, fmt.Sprint(n, " calls of ", name), func() bool { return len(s.mesos.Calls(name)) >= n })
+	testutil.WaitUntil(s.t, fmt.Sprint(n, " calls of ", name), func() bool { return len(s.mesos.Calls(name)) >= n })
 }
 
 func (s *suite) in(task string, state fsm.ExecutorState) {
 	s.t.Helper()
-	wait.Until(s.t, task+" to be "+string(state), func() bool {
+	testutil.WaitUntil(s.t, task+" to be "+string(state), func() bool {
 		e, found := s.cfg.State.Executor("app", task)
 		return found && e.State == state
 	})

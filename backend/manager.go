@@ -8,12 +8,13 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // TaskScheduler assigns an application's tasks to its executors, and is notified when an executor
-// ends. The backend calls it from one goroutine.
+// ends. Coarse calls it from one goroutine; for Fine, see FineScheduler.
 type TaskScheduler interface {
 	// Initialize binds the scheduler to a backend.
 	Initialize(SchedulerBackend)
@@ -71,11 +72,16 @@ func (m *Managers) For(masterURL string) (ClusterManager, error) {
 	}
 	switch len(found) {
 	case 0:
-		return nil, fmt.Errorf("%w: %q", ErrNoManager, masterURL)
+		return nil, masterURLError(ErrNoManager, masterURL)
 	case 1:
 		return found[0], nil
 	}
-	return nil, fmt.Errorf("%w: %q", ErrManyManagers, masterURL)
+	return nil, masterURLError(ErrManyManagers, masterURL)
+}
+
+// masterURLError adds a master URL to err, without its credentials. Those for ZooKeeper may contain characters that end other URLs.
+func masterURLError(err error, masterURL string) error {
+	return fmt.Errorf("%w: %q", err, redact.Text(nil, redact.ZooKeeperLogin.ReplaceAllString(masterURL, "zk://")))
 }
 
 // MesosManager is the ClusterManager for Mesos.
@@ -128,7 +134,7 @@ func (m *MesosManager) CreateSchedulerBackend(sc Context, masterURL string, ts T
 	}
 	match := masterInURL.FindStringSubmatch(masterURL)
 	if match == nil {
-		return nil, fmt.Errorf("%w: %q", ErrNoMasterInURL, masterURL)
+		return nil, masterURLError(ErrNoMasterInURL, masterURL)
 	}
 	sc.Conf = m.withUniqueFrameworkID(conf).Map()
 	cfg := m.Config
@@ -137,9 +143,17 @@ func (m *MesosManager) CreateSchedulerBackend(sc Context, masterURL string, ts T
 		cfg.AppID = m.NewAppID(sc)
 	}
 	if !coarse {
-		return NewFine(cfg)
+		return asSchedulerBackend(NewFine(cfg))
 	}
-	return New(cfg)
+	return asSchedulerBackend(New(cfg))
+}
+
+// asSchedulerBackend converts the results of a constructor. With an error, it returns nil, not an interface that holds a nil pointer.
+func asSchedulerBackend(b SchedulerBackend, err error) (SchedulerBackend, error) {
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
 }
 
 // withUniqueFrameworkID keeps applications in one process from sharing the framework ID that their properties set. The

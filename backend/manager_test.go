@@ -87,6 +87,15 @@ func TestClusterManagerRequiresAMesosMasterURL(t *testing.T) {
 	}
 }
 
+func TestAManagerReturnsNoBackendWithAnError(t *testing.T) {
+	for _, coarse := range []string{"true", "false"} {
+		sc := contextWith("spark.mesos.coarse", coarse, "spark.executor.memory", "much")
+		if b, err := manager().CreateSchedulerBackend(sc, "mesos://127.0.0.1:1", nil); err == nil || b != nil {
+			t.Errorf("CreateSchedulerBackend = %#v, %v, want nil and an error", b, err)
+		}
+	}
+}
+
 func TestExactlyOneManagerMustMatchAURL(t *testing.T) {
 	var all Managers
 	if _, err := all.For("mesos://h"); !errors.Is(err, ErrNoManager) {
@@ -155,4 +164,19 @@ func TestAManagerUsesItsHooksAndAcceptsEncryptionInCoarseGrainedMode(t *testing.
 	b, err := m.CreateSchedulerBackend(sc, "mesos://127.0.0.1:5050", ts)
 	assert.NoError(t, err)
 	assert.Equal(t, "the ID in the log", b.(*Coarse).cfg.AppID, "u-1")
+}
+
+func TestErrorsAboutAMasterURLHideItsPassword(t *testing.T) {
+	const url = "zk://ann:hunter2@h:2181/mesos"
+	var all Managers
+	_, err := all.For(url)
+	assert.NotContains(t, err, "hunter2")
+	all.Register(manager())
+	all.Register(manager())
+	_, err = all.For("mesos://" + url)
+	assert.NotContains(t, err, "hunter2")
+	_, err = manager().CreateSchedulerBackend(contextWith(), "mesos:"+url, nil)
+	assert.NotContains(t, err, "hunter2")
+	_, err = all.For("http://ann:hunter2@h:5050")
+	assert.NotContains(t, err, "hunter2")
 }

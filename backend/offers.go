@@ -21,40 +21,16 @@ import (
 // This file has what both modes do with offers: the outcome of a decision, the reasons for leaving an offer unused, and
 // the checks that precede an ACCEPT.
 
-// Reason says why an offer is not used.
-type Reason string
-
-// The reasons, in the order in which they are checked.
-const (
-	ReasonStopping    Reason = "application is stopping"
-	ReasonPaused      Reason = "every host is excluded"
-	ReasonLimit       Reason = "executor limit reached"
-	ReasonConstraints Reason = "unmet constraints"
-	ReasonMaxCores    Reason = "reached spark.cores.max"
-	ReasonCores       Reason = "too few cpus"
-	ReasonMemory      Reason = "too little memory"
-	ReasonGPUs        Reason = "too few gpus"
-	ReasonMaxGPUs     Reason = "reached spark.mesos.gpus.max"
-	ReasonResources   Reason = "too little of a custom resource"
-	ReasonExcluded    Reason = "agent or host is excluded"
-	ReasonMaintenance Reason = "agent goes down for maintenance"
-	ReasonDropped     Reason = "launches did not reach the agent"
-	ReasonPorts       Reason = "fixed ports are not offered"
-	ReasonLocality    Reason = "waiting for a preferred host"
-	ReasonBatch       Reason = "enough launches for one step"
-)
-
-// AnyHost excludes or admits all hosts. As an agent id, it excludes all agents. Package host uses it
-// that way while an application's driver is disconnected, which leaves the exclusions of hosts to
-// users.
+// AnyHost excludes or admits all hosts. As an agent id, it excludes all agents. A dispatcher node uses it that way while
+// an application's driver is disconnected, which leaves the exclusions of hosts to users.
 const AnyHost = "*"
 
-// Plan is the result of Decide.
-type Plan struct {
-	Accepts  []Accept
-	Declines []Decline
+// offerPlan is the result of decideOffers.
+type offerPlan struct {
+	Accepts  []acceptedOffer
+	Declines []declinedOffer
 	// Launching reports that the application still lacks executors, and LocalitySince is when it began to wait for
-	// preferred hosts. Pass both on in the next Situation.
+	// preferred hosts. Pass both on in the next offerSituation.
 	Launching     bool
 	LocalitySince time.Time
 	// Retry is when offers that are of no use now may become useful; zero if there is no such fixed
@@ -62,18 +38,18 @@ type Plan struct {
 	Retry time.Time
 }
 
-// Accept is one offer to use.
-type Accept struct {
+// acceptedOffer is one offer to use.
+type acceptedOffer struct {
 	OfferID, AgentID, Host string
 	AgentURL               *mesos.URL
-	Launches               []Launch // in the order of their numbers
+	Launches               []plannedLaunch // in the order of their numbers
 
 	reason Reason           // why the offer gets no further launches
 	left   []mesos.Resource // what the launches leave of the offer
 }
 
-// Decline is one offer to decline.
-type Decline struct {
+// declinedOffer is one offer to decline.
+type declinedOffer struct {
 	OfferID string
 	Reason  Reason
 	Refuse  *time.Duration // how long Mesos withholds the resources; nil: Mesos' own default
@@ -88,7 +64,7 @@ const (
 )
 
 // countDeclines adds declined offers to the counts in Status.HeldBack.
-func (app *application) countDeclines(declines []Decline) {
+func (app *application) countDeclines(declines []declinedOffer) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	for run := range groupDeclines(declines) {
@@ -98,7 +74,7 @@ func (app *application) countDeclines(declines []Decline) {
 
 // decline returns offers to Mesos, and records the reasons in the debug log and the metrics. It must be called on the
 // session's goroutine.
-func (app *application) decline(ctx context.Context, s *framework.Session, declines []Decline) {
+func (app *application) decline(ctx context.Context, s *framework.Session, declines []declinedOffer) {
 	debug := app.cfg.Logger.Enabled(ctx, slog.LevelDebug)
 	ids := make([]string, 0, len(declines))
 	for run := range groupDeclines(declines) {
@@ -114,7 +90,7 @@ func (app *application) decline(ctx context.Context, s *framework.Session, decli
 			refuse = *run[0].Refuse
 		}
 		// An agent that fails the constraints is of no use however idle it becomes, so it is not worth a REVIVE.
-		if run[0].Reason == ReasonConstraints {
+		if run[0].Reason == framework.ReasonConstraints {
 			s.DeclineUnusable(refuse, ids...)
 		} else {
 			s.Decline(refuse, ids...)
@@ -125,8 +101,8 @@ func (app *application) decline(ctx context.Context, s *framework.Session, decli
 
 // groupDeclines yields the runs of consecutive declines that have the same Reason and the same Refuse pointer. In a
 // large cluster these runs are long, so handling them as a whole saves most of the work.
-func groupDeclines(declines []Decline) iter.Seq[[]Decline] {
-	return func(yield func([]Decline) bool) {
+func groupDeclines(declines []declinedOffer) iter.Seq[[]declinedOffer] {
+	return func(yield func([]declinedOffer) bool) {
 		for rest := declines; len(rest) > 0; {
 			n := 1
 			for n < len(rest) && rest[n].Reason == rest[0].Reason && rest[n].Refuse == rest[0].Refuse {

@@ -62,7 +62,7 @@ func (app *application) commitOptions(ctx context.Context, w *framework.Writer) 
 	}
 	register := registrationOf(a)
 	register.Options = &fsmpb.AppOptions{MaxBackoffMs: maxBackoffMs, ReportRunning: reportRunning, FirstRelease: firstRelease}
-	_, err := w.Write(ctx, fsm.NumberRegisterApp, register) // the state machine rejects it only if the application has just been stopped
+	_, err := w.Write(ctx, fsmpb.NumberRegisterApp, register) // the state machine rejects it only if the application has just been stopped
 	return err
 }
 

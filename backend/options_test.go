@@ -6,7 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const checkpointKey = "spark.mesos.executor.checkpoint"
@@ -37,7 +37,7 @@ func TestALaterLeaderKeepsTheRecordedCheckpointChoice(t *testing.T) {
 		s := suiteWith(t, func(c *Config) { c.Log.(*fake.Log).Clocked.Store(true) }, checkpointKey, first)
 		s.Close()
 		next := suiteWith(t, func(c *Config) { c.State, c.Log = s.cfg.State, s.cfg.Log }, checkpointKey, later)
-		wait.Until(t, "a subscription", func() bool { return next.Status().Subscribed })
+		testutil.WaitUntil(t, "a subscription", func() bool { return next.Status().Subscribed })
 		assert.Equal(t, "Checkpoint", next.mesos.Framework.Checkpoint, first == "true")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
@@ -58,7 +59,7 @@ func (app *application) lifecycleProblem(v *fsm.View) error {
 // caller must hold app.mu.
 func (app *application) noneMeetsConstraints() bool {
 	for _, agent := range app.agents {
-		if agent.reason != ReasonConstraints {
+		if agent.reason != framework.ReasonConstraints {
 			return false
 		}
 	}

@@ -10,11 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -78,7 +79,7 @@ type TaskEvent struct {
 // MachineFor returns the empty state machine of a Framework, for raftstore.ExportSnapshot and raftstore.RecoverPeers.
 // Pass it the same node as Replicate; see raftstore.MachineFor.
 func (p Program[S, C, R]) MachineFor(node raftstore.Config) raftstore.Machine {
-	node.Embedded = newEmbeddedState(p.OnTask, slog.Default())
+	statemachine.Embed(&node, newEmbeddedState(p.OnTask, slog.Default()))
 	return raftstore.MachineFor(node, p.Apply)
 }
 
@@ -123,7 +124,7 @@ func Replicate[S, C, R any](ctx context.Context, node raftstore.Config, cfg Conf
 		cfg.Registerer = node.Registerer
 	}
 	m := newEmbeddedState(p.OnTask, cfg.Logger)
-	node.Embedded = m
+	statemachine.Embed(&node, m)
 	r, err := raftstore.Replicate(ctx, node, p.Apply)
 	if err != nil {
 		return nil, err
@@ -150,8 +151,6 @@ func checkShared(node raftstore.Config, cfg Config) error {
 	switch {
 	case cfg.State != nil || cfg.Log != nil || cfg.Feed != nil || cfg.LogTime != nil:
 		return errors.New("backend: Replicate opens the log itself; leave Config.State, Log, Feed and LogTime unset")
-	case node.Embedded != nil:
-		return errors.New("backend: Replicate embeds its own state in the log; leave raftstore.Config.Embedded unset")
 	case node.MaxCommandBytes != 0 && node.MaxCommandBytes < 2*framework.MaxBatchBytes:
 		return fmt.Errorf("backend: MaxCommandBytes must be at least %d, for the backend's commands", 2*framework.MaxBatchBytes)
 	}
@@ -233,13 +232,13 @@ func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, listUnwanted func
 		return len(live) > 0
 	}
 	for ctx.Err() == nil {
-		if f.Wait(ctx, collectLive) != nil { // a node that differs may answer again while it still leads
+		if f.Wait(ctx, collectLive) != nil { // a node whose state differs may recover while it still leads
 			retry.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
 		_, term, _ := f.Leader()
 		w := framework.Writer{Log: f.log, Term: term, Clock: f.app.cfg.Clock}
-		if w.Do(ctx, fsm.NumberKillExecutors, f.app.killCommand(live[:min(len(live), tasksPerEntry)])) != nil {
+		if w.Do(ctx, fsmpb.NumberKillExecutors, f.app.killCommand(live[:min(len(live), tasksPerEntry)])) != nil {
 			retry.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
@@ -250,7 +249,8 @@ func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, listUnwanted func
 //
 // Errors: those of Fine.Start or Coarse.Start.
 func (f *Framework[S, C, R]) Start(ctx context.Context) error {
-	// Catch up with the log, so that checkName sees a current state. A node that differs must keep running, to be compared again.
+	// Catch up with the log, so that checkName sees a current state. A node whose state differs from the others' must keep
+	// running, so that it can be compared again.
 	if err := f.Read(ctx, func(*S) {}); err != nil && !errors.Is(err, raftstore.ErrStateDiffers) {
 		return err
 	}

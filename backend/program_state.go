@@ -11,8 +11,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 )
 
 // A Program and its backend share one log. The backend's state is embedded in the program's state machine, and each
@@ -20,34 +20,31 @@ import (
 // therefore cannot disagree, and the program gets each event exactly once, whichever node leads.
 
 // embeddedState is the backend's state machine inside the log of a Program. C is the type of the program's commands.
-// Package raftstore/embedded describes the methods.
+// statemachine.Embedded describes the methods.
 type embeddedState[C any] struct {
 	state  *fsm.State
 	onTask func(TaskEvent) C // Program.OnTask
-	host   embedded.Host     // zero unless Attach was called, which does not happen offline or for a copy
+	host   statemachine.Host // zero unless Attach was called, which does not happen offline or for a copy
 	logger *slog.Logger
 }
 
-var (
-	_ embedded.Machine   = (*embeddedState[int])(nil)
-	_ commandset.Machine = (*embeddedState[int])(nil)
-)
+var _ statemachine.Embedded = (*embeddedState[int])(nil)
 
 func newEmbeddedState[C any](onTask func(TaskEvent) C, logger *slog.Logger) *embeddedState[C] {
 	return &embeddedState[C]{state: fsm.New(), onTask: onTask, logger: logger}
 }
 
-func (m *embeddedState[C]) Version() uint32         { return fsm.CommandVersion }
-func (m *embeddedState[C]) Attach(h embedded.Host)  { m.host = h }
-func (m *embeddedState[C]) Empty() embedded.Machine { return newEmbeddedState(m.onTask, m.logger) }
-func (m *embeddedState[C]) Snapshot() []byte        { return snapshotOf(m.state.View()) }
+func (m *embeddedState[C]) Version() uint32              { return fsm.CommandVersion }
+func (m *embeddedState[C]) Attach(h statemachine.Host)   { m.host = h }
+func (m *embeddedState[C]) Empty() statemachine.Embedded { return newEmbeddedState(m.onTask, m.logger) }
+func (m *embeddedState[C]) Snapshot() []byte             { return snapshotOf(m.state.View()) }
 
-// OldestCommandSet makes a leader stamp no entry with an older set, even while a member is absent.
-func (m *embeddedState[C]) OldestCommandSet() uint32 { return commandset.Oldest }
+// OldestVersion makes a leader stamp no entry with an older set, even while a member is absent.
+func (m *embeddedState[C]) OldestVersion() uint32 { return commandset.Oldest }
 
 // Apply applies a command of the backend, and calls execute with the program's command for each TaskEvent that it
 // causes. An error from execute for the launch of a fine-grained task rejects that launch.
-func (m *embeddedState[C]) Apply(e embedded.Entry, execute func(command any) error) ([]byte, error) {
+func (m *embeddedState[C]) Apply(e statemachine.Entry, execute func(command any) error) ([]byte, error) {
 	if err := fsm.CheckCommand(e.Command); err != nil {
 		return nil, err
 	}
@@ -123,7 +120,7 @@ func snapshotOf(v *fsm.View) []byte {
 // embeddedState instead of Program.Apply, and reports the backend's command set in place of the program's version.
 type embeddedLog struct {
 	*raftstore.Store
-	host embedded.Host
+	host statemachine.Host
 }
 
 var _ statusLog = embeddedLog{}

@@ -12,9 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 )
 
 // embeddedRig applies entries to the state of a Program, as its log would.
@@ -29,7 +29,7 @@ const embeddedLogMs = 1_700_000_000_000
 
 func asCommand(e TaskEvent) TaskEvent { return e }
 
-func encodeCommand(t *testing.T, n fsm.Number, body proto.Message) []byte {
+func encodeCommand(t *testing.T, n fsmpb.Number, body proto.Message) []byte {
 	t.Helper()
 	data, err := fsm.Encode(n, propose.Stamp(time.Now(), "", ""), body)
 	assert.Equal(t, "encoding", err, nil)
@@ -39,27 +39,27 @@ func encodeCommand(t *testing.T, n fsm.Number, body proto.Message) []byte {
 // newEmbeddedRig returns a state whose application is subscribed.
 func newEmbeddedRig(t *testing.T, set uint32) *embeddedRig {
 	g := &embeddedRig{embeddedState: newEmbeddedState(asCommand, slog.Default()), t: t, set: set}
-	g.commit(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"})
+	g.commit(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"})
 	subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}
-	g.commit(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: "app", Event: subscribed})
+	g.commit(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: "app", Event: subscribed})
 	return g
 }
 
-func (g *embeddedRig) commit(n fsm.Number, body proto.Message) {
+func (g *embeddedRig) commit(n fsmpb.Number, body proto.Message) {
 	g.t.Helper()
-	e := embedded.Entry{Index: g.state.Index() + 1, TimeMs: embeddedLogMs, Version: g.set, Command: encodeCommand(g.t, n, body)}
+	e := statemachine.Entry{Index: g.state.Index() + 1, TimeMs: embeddedLogMs, Version: g.set, Command: encodeCommand(g.t, n, body)}
 	_, err := g.Apply(e, func(command any) error {
 		g.events = append(g.events, *command.(*TaskEvent))
 		return nil
 	})
-	assert.Equal(g.t, n.Name(), err, nil)
+	assert.Equal(g.t, fsm.CommandName(n), err, nil)
 	assert.Equal(g.t, "index", g.state.Index(), e.Index)
 }
 
 // launch launches the first task.
 func (g *embeddedRig) launch() {
 	g.t.Helper()
-	g.commit(fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
+	g.commit(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{
 		AppId: "app", Executors: []*fsm.AgentExecutor{{AgentId: "s1"}},
 		Launches: []*fsmpb.ExecutorLaunch{{AgentId: "s1", Key: "k", Ports: []uint32{80}}},
 	})
@@ -82,8 +82,8 @@ func TestAProgramsEntriesAreAppliedWithTheTimeAndTheRulesOfTheLog(t *testing.T) 
 	for set, want := range map[uint32]uint32{0: 8, 8: 8, 9: 9, fsm.CommandVersion: fsm.CommandVersion} {
 		g := newEmbeddedRig(t, set)
 		g.launch()
-		g.commit(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
-			AppId: "app", Statuses: []*fsm.Status{{TaskId: "0", State: int32(fsm.TaskError)}},
+		g.commit(fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+			AppId: "app", Statuses: []*fsm.Status{{TaskId: "0", State: int32(fsmpb.TaskError)}},
 		})
 		if e := g.events; len(e) != 2 || e[0].Key != "k" || (len(e[0].Ports) > 0) != (want > 8) || e[1].Refused != (want > 8) {
 			t.Errorf("command set %d: got %+v, want the key, and ports and a refusal only from set 9 on", set, e)
@@ -97,7 +97,7 @@ func TestAProgramReportsWhatItsBackendCannotRead(t *testing.T) {
 	g := newEmbeddedRig(t, fsm.CommandVersion)
 	before := string(g.Snapshot())
 	assert.Equal(t, "the announced command set", g.Version(), fsm.CommandVersion)
-	if _, err := g.Apply(embedded.Entry{Index: 9, Command: encodeCommand(t, 9999, &fsmpb.Policy{})}, nil); err == nil {
+	if _, err := g.Apply(statemachine.Entry{Index: 9, Command: encodeCommand(t, 9999, &fsmpb.Policy{})}, nil); err == nil {
 		t.Error("a command of a later release was skipped")
 	}
 	_, err := g.PrepareRestore([]byte("damaged"), time.Now())
@@ -143,7 +143,7 @@ func TestARestoreOfAnIdleProgramSkipsNumbersOnlyIfAllMembersCan(t *testing.T) {
 	for set, want := range map[uint32]bool{8: false, 9: true} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newEmbeddedRig(t, 8)
-			g.Attach(embedded.Host{Version: func() uint32 { return set }})
+			g.Attach(statemachine.Host{Version: func() uint32 { return set }})
 			assert.Equal(t, "numbers are skipped", g.restore(g.Snapshot(), time.Now()) > 0, want)
 		})
 	}

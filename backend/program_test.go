@@ -40,7 +40,8 @@ func withIdleProgram(t *testing.T, test func(*testing.T, *storetest.Cluster[idle
 		}, storetest.Options{Nodes: 2})
 		c.Leader()
 		time.Sleep(time.Second)
-		_, err := c.Others(c.Leader())[0].Inside().log.Propose(c.Ctx(), encodeCommand(t, fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}))
+		_, err := c.Others(c.Leader())[0].Inside().log.Propose(c.Ctx(),
+			encodeCommand(t, fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}))
 		assert.Equal(t, "the registration", err, nil)
 		c.Applied()
 		test(t, c)
@@ -50,7 +51,7 @@ func withIdleProgram(t *testing.T, test func(*testing.T, *storetest.Cluster[idle
 func TestAProgramForwardsNoDecisionOfADeposedLeader(t *testing.T) {
 	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
 		try := func(f idleFramework, want error) {
-			_, err := f.log.ProposeLocal(c.Ctx(), encodeCommand(t, fsm.NumberStopApp, &fsmpb.StopApp{AppId: "app"}))
+			_, err := f.log.ProposeLocal(c.Ctx(), encodeCommand(t, fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app"}))
 			c.Applied()
 			if a, _ := f.app.current(); !errors.Is(err, want) || a.Stopped != (want == nil) {
 				t.Errorf("got %v, want %v; stopped is %t", err, want, a.Stopped)
@@ -111,7 +112,6 @@ func TestAProgramMustLeaveTheLogToReplicate(t *testing.T) {
 	for _, cfg := range []Config{{State: state}, {Log: new(fake.Log)}, {Feed: state.Feed()}, {LogTime: time.Now}} {
 		assert.ErrorContains(t, checkShared(raftstore.Config{}, cfg), "opens the log itself")
 	}
-	assert.ErrorContains(t, checkShared(raftstore.Config{Embedded: newEmbeddedState(asCommand, nil)}, Config{}), "Embedded")
 	assert.NoError(t, checkShared(raftstore.Config{MaxCommandBytes: 2 * framework.MaxBatchBytes}, Config{}))
 	assert.ErrorContains(t, Program[int, TaskEvent, int]{OnTask: asCommand}.check(), "Program.Apply")
 }
@@ -145,11 +145,11 @@ func TestAProgramsKillIsRetriedUntilItIsCommitted(t *testing.T) {
 		f := c.Leader().Inside()
 		_, term, _ := f.Leader()
 		w := framework.Writer{Log: f.log, Term: term, Clock: time.Now}
-		assert.NoError(t, w.Do(c.Ctx(), fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+		assert.NoError(t, w.Do(c.Ctx(), fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 			AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"},
 		}))
-		assert.NoError(t, w.Do(c.Ctx(), fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*fsm.ProfileTotal{{Total: 2}}}))
-		assert.NoError(t, w.Do(c.Ctx(), fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "app", Launches: []*fsmpb.ExecutorLaunch{
+		assert.NoError(t, w.Do(c.Ctx(), fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*fsm.ProfileTotal{{Total: 2}}}))
+		assert.NoError(t, w.Do(c.Ctx(), fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "app", Launches: []*fsmpb.ExecutorLaunch{
 			{Number: 0, AgentId: "a", Host: "h", Cores: 1, MemMib: 1}, {Number: 1, AgentId: "a", Host: "h", Cores: 1, MemMib: 1},
 		}}))
 		attempts, wrap := 0, f.log.host.Wrap
@@ -159,7 +159,7 @@ func TestAProgramsKillIsRetriedUntilItIsCommitted(t *testing.T) {
 		flaky.log.host.Wrap = func(command []byte) []byte {
 			attempts++
 			if attempts == 1 {
-				command = encodeCommand(t, fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "unknown"})
+				command = encodeCommand(t, fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "unknown"})
 			} else if attempts > 2 {
 				cancel()
 			}

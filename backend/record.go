@@ -35,13 +35,13 @@ func (r record) Framework() fsm.Framework {
 func (r record) Unused() bool { return !r.fixedID && r.Framework().State == fsm.FrameworkNew }
 
 // EventCommand returns the command that records an event of the application's framework.
-func (r record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
-	return fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: r.appID, Event: e}
+func (r record) EventCommand(e *fsmpb.FrameworkEvent) (fsmpb.Number, proto.Message) {
+	return fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: r.appID, Event: e}
 }
 
 // StatusCommand returns the command that records status updates of the application's tasks.
-func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
-	return fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: r.appID, Statuses: all}
+func (r record) StatusCommand(all []*fsm.Status) (fsmpb.Number, proto.Message) {
+	return fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: r.appID, Statuses: all}
 }
 
 // Task returns the committed state of a task. An unknown task counts as ended.

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -69,7 +69,7 @@ func pool(t *testing.T, cfg backend.Config) *backend.Coarse {
 	assert.NoError(t, err)
 	t.Cleanup(app.Close)
 	assert.NoError(t, app.Start(t.Context()))
-	wait.Until(t, "two executors", func() bool { return app.Status().Running == 2 })
+	testutil.WaitUntil(t, "two executors", func() bool { return app.Status().Running == 2 })
 	return app
 }
 
@@ -80,7 +80,7 @@ func TestExecutorsSurviveRestartsOnEachMesos(t *testing.T) {
 			restart()
 			total := 3 + i // another executor proves that Mesos is back
 			assert.NoError(t, app.RequestTotalExecutors(t.Context(), backend.Totals{Executors: total}))
-			wait.Until(t, "another executor", func() bool { return app.Status().Running == total })
+			testutil.WaitUntil(t, "another executor", func() bool { return app.Status().Running == total })
 			for _, e := range app.Executors()[:2] {
 				if e.State != fsm.ExecutorRunning {
 					t.Fatalf("executor %d is %s (%s), want it still running", e.Number, e.State, e.Reason)
@@ -96,7 +96,7 @@ func TestARestartedAgentIsNotExcludedOnEachMesos(t *testing.T) {
 		cfg := m.config(t, map[string]string{"spark.mesos.executor.checkpoint": "false"})
 		app := pool(t, cfg)
 		replaced := func(launched int) {
-			wait.Until(t, "two replacements", func() bool { return len(app.Executors()) >= launched && app.Status().Running == 2 })
+			testutil.WaitUntil(t, "two replacements", func() bool { return len(app.Executors()) >= launched && app.Status().Running == 2 })
 			if got := app.Status().Exclusions; len(got) > 0 {
 				t.Errorf("exclusions = %v, want none", got)
 			}
@@ -154,11 +154,11 @@ func TestAFineGrainedTaskSurvivesRestartsOnEachMesos(t *testing.T) {
 		assert.NoError(t, err)
 		defer app.Close()
 		assert.NoError(t, app.Start(t.Context()))
-		wait.Until(t, "a running task", func() bool { return app.Status().Running == 1 })
+		testutil.WaitUntil(t, "a running task", func() bool { return app.Status().Running == 1 })
 		m.restartMaster()
 		m.restartAgent()
 		assert.NoError(t, os.WriteFile(file, nil, 0o600))
-		wait.Until(t, "the result", func() bool { return len(tasks.results) > 0 })
+		testutil.WaitUntil(t, "the result", func() bool { return len(tasks.results) > 0 })
 		if got := <-tasks.results; got != "found" {
 			t.Errorf("result = %q, want found", got)
 		}

@@ -15,7 +15,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -49,9 +49,9 @@ type Context struct {
 	DriverURL string
 	// Conf holds the spark.* properties.
 	Conf map[string]string
-	// TaskExecutor is a jar with the class TaskExecutorClass, which fine-grained mode uses instead
-	// of Spark's executor for Mesos. It needs no libmesos, and gets the properties with its tasks; see
-	// mesosutil.WriteFile. Optional.
+	// TaskExecutor is the compressed jar from sparkplugin.TaskExecutor, which fine-grained mode runs instead
+	// of Spark's executor for Mesos. It needs no libmesos, and gets the properties with its tasks. The jar
+	// is sent in the executor's command; see mesosutil.WriteFile. Optional.
 	TaskExecutor []byte
 	// TaskUser replaces User for new executors. Unlike User, it also applies if Mesos already knows the framework under
 	// another user. The Docker containerizer ignores both; see Confine. Optional.
@@ -77,40 +77,40 @@ const MaxAgentFailures = 2
 // Settings are an application's parsed properties at the time it started. ParseSettings creates them;
 // they never change.
 type Settings struct {
-	AppName, User string
-	DriverURL     string // the URL of the CoarseGrainedScheduler endpoint
+	AppName, user string
+	driverURL     string // the URL of the CoarseGrainedScheduler endpoint
 
 	CoresMax      int64 // `spark.cores.max` as set; 0 if unset
-	MaxCores      int64 // CoresMax as a multiple of MinCores
-	ExecutorCores int64 // 0: all that an offer has
-	MinCores      int64 // ExecutorCores, but at least 1
+	maxCores      int64 // CoresMax as a multiple of MinCores
+	executorCores int64 // 0: all that an offer has
+	MinCores      int64 // executorCores, but at least 1
 	MaxGPUs       int64 // 0: no limit for executors that ask for a number
 	ExecutorGPUs  int64 // 0: all that an offer has, up to MaxGPUs
-	ExtraCores    int64 // reported to Spark for each executor, but not taken from Mesos
+	extraCores    int64 // reported to Spark for each executor, but not taken from Mesos
 	HeapMiB       int64
 	MemoryMiB     int64    // heap and overhead
 	Ports         []uint64 // that an offer must have
 	Constraints   mesosutil.Constraints
-	Refuse        mesosutil.RefuseDurations // how long Mesos withholds declined offers
+	refuse        mesosutil.RefuseDurations // how long Mesos withholds declined offers
 
-	DynamicAllocation  bool
+	dynamicAllocation  bool
 	InitialTotal       int64         // the number of executors until RequestTotalExecutors is called
-	LocalityWait       time.Duration // how long executors wait for a preferred host
-	MinRegisteredRatio float64
-	ShutdownTimeout    time.Duration // how long a stopped application waits for its executors to end
+	localityWait       time.Duration // how long executors wait for a preferred host
+	minRegisteredRatio float64
+	shutdownTimeout    time.Duration // how long a stopped application waits for its executors to end
 	ExcludeFor         time.Duration // how long an agent is excluded after failures; 0: for good
 
-	ShuffleService   bool
-	ShufflePort      int64
-	ShuffleTimeout   time.Duration
-	ShuffleHeartbeat time.Duration
-	TokenRatio       float64       // fraction of their lifetime after which delegation tokens are renewed
-	TokenRetry       time.Duration // wait after a failure to renew them
+	shuffleService   bool
+	shufflePort      int64
+	shuffleTimeout   time.Duration
+	shuffleHeartbeat time.Duration
+	tokenRatio       float64       // fraction of their lifetime after which delegation tokens are renewed
+	tokenRetry       time.Duration // wait after a failure to renew them
 
 	// These apply only to fine-grained mode, and are zero otherwise.
 	TaskCPUs           int64   // rounded up: from Spark 4.3 on, it can be a fraction
 	AgentExecutorCores float64 // cores for the Mesos executor on each agent, besides its tasks' cores
-	DefaultParallelism int64
+	defaultParallelism int64
 
 	Framework scheduler.Framework // ID is the one to register with, if set
 
@@ -152,7 +152,7 @@ func ParseSettings(sc Context) (*Settings, error) {
 
 // checkContainer returns an *InvalidError if the container and the secrets could not work together on an agent.
 func (s *Settings) checkContainer() error {
-	return toInvalidError(container.Check(s.container, s.secrets), "")
+	return toInvalidError(spark.CheckContainer(s.container, s.secrets), "")
 }
 
 // parseSettings reads the properties of an application that runs Spark's executors, and checks that their command can
@@ -178,7 +178,7 @@ func parseSettings(sc Context, m mode) (*Settings, error) {
 // readSettings reads the properties of an application with any kind of executor.
 func readSettings(sc Context, m mode) (*Settings, error) {
 	r := newSettingsReader(sparkconf.New(sc.Conf))
-	s := &Settings{context: sc, conf: r.Conf, User: sc.User}
+	s := &Settings{context: sc, conf: r.Conf, user: sc.User}
 	s.AppName = cmp.Or(sc.AppName, sparkconf.AppName.Get(r.Conf))
 	if s.AppName == "" {
 		r.reject(sparkconf.AppName.Name, "the application needs a name")
@@ -231,17 +231,17 @@ func (r *settingsReader) reject(key, reason string) {
 
 // readCores reads the cores, GPUs and custom resources of an executor, and the application's limits for them.
 func (r *settingsReader) readCores(s *Settings) {
-	s.ExecutorCores = r.Int(sparkconf.ExecutorCores)
-	s.MinCores = max(s.ExecutorCores, 1)
-	s.MaxCores = math.MaxInt32
+	s.executorCores = r.Int(sparkconf.ExecutorCores)
+	s.MinCores = max(s.executorCores, 1)
+	s.maxCores = math.MaxInt32
 	if sparkconf.CoresMax.IsSet(r.Conf) {
 		s.CoresMax = r.Int(sparkconf.CoresMax)
-		s.MaxCores = s.CoresMax
+		s.maxCores = s.CoresMax
 	}
-	s.MaxCores -= s.MaxCores % s.MinCores
+	s.maxCores -= s.maxCores % s.MinCores
 	s.MaxGPUs = r.Int(sparkconf.MaxGPUs)
 	r.readResources(s)
-	s.ExtraCores = r.Int(sparkconf.ExtraCores)
+	s.extraCores = r.Int(sparkconf.ExtraCores)
 }
 
 // readMemory reads an executor's heap size, and computes the memory of its container.
@@ -271,23 +271,23 @@ func (r *settingsReader) containerMiB(heapMiB int64) int64 {
 // readScheduling reads how many executors the application starts with, and how long it waits for them to be placed, to
 // register and to shut down.
 func (r *settingsReader) readScheduling(s *Settings) {
-	s.DynamicAllocation = r.Bool(sparkconf.DynamicAllocation)
+	s.dynamicAllocation = r.Bool(sparkconf.DynamicAllocation)
 	switch {
-	case s.DynamicAllocation: // Spark requests the initial executors itself
+	case s.dynamicAllocation: // Spark requests the initial executors itself
 	case sparkconf.ExecutorInstances.IsSet(r.Conf):
 		s.InitialTotal = r.Int(sparkconf.ExecutorInstances)
 	default:
 		s.InitialTotal = fsm.Unlimited
 	}
 	s.taskCPUs, _ = taskCPUs(r.Conf) // in coarse-grained mode, only estimates depend on it
-	s.LocalityWait = r.Time(sparkconf.LocalityWait)
-	s.MinRegisteredRatio = min(r.Double(sparkconf.MinRegisteredRatio), 1)
+	s.localityWait = r.Time(sparkconf.LocalityWait)
+	s.minRegisteredRatio = min(r.Double(sparkconf.MinRegisteredRatio), 1)
 	shutdown := sparkconf.ShutdownTimeout
 	if strings.HasPrefix(strings.TrimSpace(shutdown.Raw(r.Conf)), "-") {
 		r.reject(shutdown.Name, shutdown.Name+" must be >= 0")
 		return
 	}
-	s.ShutdownTimeout = r.Time(shutdown)
+	s.shutdownTimeout = r.Time(shutdown)
 }
 
 // readOffers reads which offers an executor can use, and for how long the others are refused.
@@ -295,9 +295,9 @@ func (r *settingsReader) readOffers(s *Settings) {
 	var err error
 	s.Constraints, err = mesosutil.ParseConstraints(sparkconf.ExecutorConstraints.Get(r.Conf))
 	r.record(err, sparkconf.ExecutorConstraints.Name)
-	s.Refuse.Offer = r.Time(sparkconf.RejectOffer)
-	s.Refuse.UnmetConstraints = r.TimeOr(sparkconf.RejectOfferUnmetConstraints, s.Refuse.Offer)
-	s.Refuse.ReachedMaxCores = r.TimeOr(sparkconf.RejectOfferAtMaxCores, s.Refuse.Offer)
+	s.refuse.Offer = r.Time(sparkconf.RejectOffer)
+	s.refuse.UnmetConstraints = r.TimeOr(sparkconf.RejectOfferUnmetConstraints, s.refuse.Offer)
+	s.refuse.ReachedMaxCores = r.TimeOr(sparkconf.RejectOfferAtMaxCores, s.refuse.Offer)
 	s.Ports, err = mesosutil.WantedPorts(r.Conf.Lookup, mesosutil.ManagedPortKeys()...)
 	r.record(err, "")
 	s.ExcludeFor = r.TimeOr(sparkconf.ExcludeTimeout, r.Time(sparkconf.BlacklistTimeout))
@@ -305,29 +305,29 @@ func (r *settingsReader) readOffers(s *Settings) {
 
 // readShuffle reads how the application registers with external shuffle services.
 func (r *settingsReader) readShuffle(s *Settings) {
-	s.ShuffleService = r.Bool(sparkconf.ShuffleService)
-	s.ShufflePort = r.Int(sparkconf.ShufflePort)
-	s.ShuffleTimeout = r.TimeOr(sparkconf.BlockManagerTimeout, r.Time(sparkconf.NetworkTimeout))
-	s.ShuffleHeartbeat = r.Time(sparkconf.HeartbeatInterval)
+	s.shuffleService = r.Bool(sparkconf.ShuffleService)
+	s.shufflePort = r.Int(sparkconf.ShufflePort)
+	s.shuffleTimeout = r.TimeOr(sparkconf.BlockManagerTimeout, r.Time(sparkconf.NetworkTimeout))
+	s.shuffleHeartbeat = r.Time(sparkconf.HeartbeatInterval)
 }
 
 // readTokens reads when delegation tokens are renewed.
 func (r *settingsReader) readTokens(s *Settings) {
-	if s.TokenRatio = r.Double(sparkconf.TokenRenewalRatio); s.TokenRatio <= 0 || s.TokenRatio > 1 {
+	if s.tokenRatio = r.Double(sparkconf.TokenRenewalRatio); s.tokenRatio <= 0 || s.tokenRatio > 1 {
 		r.reject(sparkconf.TokenRenewalRatio.Name, "must be greater than 0 and at most 1")
 	}
-	s.TokenRetry = r.Time(sparkconf.TokenRetryWait)
+	s.tokenRetry = r.Time(sparkconf.TokenRetryWait)
 }
 
-// readDriver sets s.DriverURL, and returns the driver's host.
+// readDriver sets s.driverURL, and returns the driver's host.
 func (r *settingsReader) readDriver(s *Settings) string {
 	host := sparkconf.DriverHost.Get(r.Conf)
-	s.DriverURL = fmt.Sprintf("spark://CoarseGrainedScheduler@%s:%s", sparkconf.Host(host), sparkconf.DriverPort.Get(r.Conf))
+	s.driverURL = fmt.Sprintf("spark://CoarseGrainedScheduler@%s:%s", sparkconf.Host(host), sparkconf.DriverPort.Get(r.Conf))
 	if s.context.DriverURL == "" {
 		return host
 	}
-	s.DriverURL = s.context.DriverURL
-	urlHost, err := driverHost(s.DriverURL)
+	s.driverURL = s.context.DriverURL
+	urlHost, err := driverHost(s.driverURL)
 	r.record(err, "DriverURL")
 	return cmp.Or(host, urlHost)
 }
@@ -358,7 +358,7 @@ func (r *settingsReader) readFramework(s *Settings) {
 		r.reject(sparkconf.DriverFailoverTimeout.Name, "must be a number of seconds from 0 to 1000000000")
 	}
 	s.Framework = scheduler.Framework{
-		User: s.User, Name: s.AppName, Hostname: cmp.Or(s.context.PublicHost, host),
+		User: s.user, Name: s.AppName, Hostname: cmp.Or(s.context.PublicHost, host),
 		WebUIURL:        sparkconf.DriverWebUIURL.GetOr(r.Conf, s.context.WebUIURL),
 		ID:              sparkconf.FrameworkID.Get(r.Conf),
 		FailoverTimeout: time.Duration(failoverSeconds * float64(time.Second)), GPUs: s.MaxGPUs > 0 || s.ExecutorGPUs > 0,
@@ -377,7 +377,7 @@ func (r *settingsReader) readTask(s *Settings) {
 	r.record(err, sparkconf.TaskLabels.Name)
 	s.container, err = mesosutil.ParseContainer(r.Conf.Lookup)
 	r.record(err, "")
-	s.Ports = container.WithHostPorts(s.Ports, s.container)
+	s.Ports = spark.WithHostPorts(s.Ports, s.container)
 	s.secrets, err = mesosutil.ParseSecrets(r.Conf.Lookup, "executor")
 	r.record(err, "")
 	s.fetcherCache = r.Bool(sparkconf.FetcherCache) && !s.context.PrivateFiles

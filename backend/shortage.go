@@ -7,6 +7,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -63,7 +64,7 @@ const (
 
 // rememberAgents records what a plan leaves of each offer. Once the limit is reached, it only updates the agents that
 // are already known.
-func (app *application) rememberAgents(plan *Plan) {
+func (app *application) rememberAgents(plan *offerPlan) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	full := false
@@ -119,21 +120,22 @@ func (app *application) countAgents(a *fsm.App, needs Room, now time.Time) (coun
 	counts = make(map[Reason]int)
 	for id, agent := range app.agents {
 		if exclusionOf(a, id, agent.host, now.UnixMilli()) != nil { // perhaps since its last offer
-			counts[ReasonExcluded]++
+			counts[framework.ReasonExcluded]++
 			continue
 		}
 		switch agent.reason {
-		case ReasonStopping, ReasonPaused, ReasonLimit, ReasonExcluded, ReasonMaxCores, ReasonMaxGPUs, ReasonBatch, ReasonNoTask,
+		case framework.ReasonStopping, framework.ReasonPaused, framework.ReasonLimit, framework.ReasonExcluded, framework.ReasonMaxCores,
+			framework.ReasonMaxGPUs, framework.ReasonBatch, framework.ReasonNoTask,
 			reasonOverLimit, reasonFirm: // these reasons say nothing about the agent's room
 			agent = app.refreshAgent(id, agent, needs)
 			if claimed[id] != nil {
 				agent.reason, agent.free = reasonClaimed, Room{}
 			}
-		case reasonClaimed, ReasonCores, ReasonMemory: // a claim may have begun or been met since its last offer
+		case reasonClaimed, framework.ReasonCores, framework.ReasonMemory: // a claim may have begun or been met since its last offer
 			if claimed[id] != nil {
 				agent.reason, agent.free = reasonClaimed, Room{}
 			} else if agent.reason == reasonClaimed {
-				agent.reason, agent.free = ReasonCores, Room{}
+				agent.reason, agent.free = framework.ReasonCores, Room{}
 			}
 		}
 		counts[agent.reason]++
@@ -162,9 +164,9 @@ func (app *application) refreshAgent(id string, agent agentSummary, needs Room) 
 	if !full {
 		return agentSummary{host: agent.host, free: agent.free}
 	}
-	agent.reason, agent.free = ReasonMemory, Room{free.Cores(), float64(free.MemMiB), float64(free.GPUs)}
+	agent.reason, agent.free = framework.ReasonMemory, Room{free.Cores(), float64(free.MemMiB), float64(free.GPUs)}
 	if agent.free.Cores < max(needs.Cores, 1) {
-		agent.reason = ReasonCores
+		agent.reason = framework.ReasonCores
 	}
 	return agent
 }

@@ -9,6 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -54,7 +55,7 @@ func TestOnlyARegisteredApplicationThatRunsHasAShortage(t *testing.T) {
 func TestAnAgentIsNoLongerReportedAsClaimedOnceTheClaimIsMet(t *testing.T) {
 	app := &application{agents: map[string]agentSummary{"s1": {reason: reasonClaimed, free: Room{Cores: 4}}}}
 	counts, largest, _ := app.countAgents(new(fsm.App), Room{}, time.Now())
-	assert.Equal(t, "full agents", counts[ReasonCores], 1)
+	assert.Equal(t, "full agents", counts[framework.ReasonCores], 1)
 	assert.Equal(t, "the largest room", largest, Room{})
 }
 

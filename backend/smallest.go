@@ -18,7 +18,7 @@ func ParseExecutor(properties map[string]string) (*Settings, error) {
 	s.taskCPUs, _ = taskCPUs(r.Conf)
 	if !r.Bool(sparkconf.Coarse) {
 		r.readFine(s)
-	} else if s.MaxCores == 0 && s.CoresMax > 0 {
+	} else if s.maxCores == 0 && s.CoresMax > 0 {
 		r.reject(sparkconf.CoresMax.Name, fmt.Sprintf("no executor can ever start, because each has %d cores", s.MinCores))
 	}
 	return s, r.err()

@@ -16,6 +16,9 @@ type LeaderStatus struct {
 	Err        error // why it is not subscribed, if known
 }
 
+// Reason says in a few words why an offer is not used, such as "too few cpus".
+type Reason = framework.Reason
+
 // Status is the state of an application as this node sees it.
 type Status struct {
 	LeaderStatus

@@ -61,3 +61,41 @@ func TestDelegationTokensAreRenewedBeforeTheyExpire(t *testing.T) {
 		})
 	}
 }
+
+// undatedTokens is a TokenSource that sets Tokens.Expires, but not Tokens.Issued.
+type undatedTokens struct{}
+
+func (undatedTokens) Obtain(context.Context) (Tokens, error) {
+	return Tokens{Expires: time.Now().Add(4 * time.Hour)}, nil
+}
+
+func TestTokensWithoutATimeOfIssueAreNotRenewedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := assert.Must(ParseSettings(contextWith()))
+		app := &application{settings: settings, cfg: Config{Tokens: undatedTokens{}, Clock: time.Now, Logger: testLogger()}}
+		wait, _ := app.obtainTokens(t.Context())
+		assert.Equal(t, "the time until the renewal", wait, 3*time.Hour)
+	})
+}
+
+// cachedTokens is a TokenSource that always returns the same tokens.
+type cachedTokens Tokens
+
+func (c cachedTokens) Obtain(context.Context) (Tokens, error) { return Tokens(c), nil }
+
+func TestASourceOfOverdueTokensIsNotPolledInATightLoop(t *testing.T) {
+	now := time.Now()
+	settings := assert.Must(ParseSettings(contextWith()))
+	for untilExpiry, want := range map[time.Duration]time.Duration{
+		6 * time.Hour:    time.Hour, // the default of spark.security.credentials.retryWait
+		10 * time.Minute: 5 * time.Minute,
+		0:                time.Second,
+		-time.Minute:     30 * time.Second,
+		-24 * time.Hour:  time.Hour,
+	} {
+		source := cachedTokens{Issued: now.Add(-48 * time.Hour), Expires: now.Add(untilExpiry)}
+		app := &application{settings: settings, cfg: Config{Tokens: source, Clock: func() time.Time { return now }, Logger: testLogger()}}
+		wait, _ := app.obtainTokens(t.Context())
+		assert.Equal(t, fmt.Sprintf("the wait for tokens that expire in %v", untilExpiry), wait, want)
+	}
+}

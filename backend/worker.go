@@ -13,7 +13,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -119,7 +119,7 @@ func (w *Worker) files(s *Settings) (program string, uris []mesos.CommandInfo_UR
 
 // builders returns the functions that describe the worker to Mesos, in coarse-grained and in fine-grained mode.
 func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) {
-	secrets, err := container.SecretVariables(s.container, s.secrets)
+	secrets, err := spark.SecretVariables(s.container, s.secrets)
 	if err != nil {
 		return nil, nil, toInvalidError(err, "")
 	}
@@ -129,7 +129,7 @@ func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) 
 	}
 	args, env := slices.Clone(w.Args), maps.Clone(w.Env)
 	program, uris := w.files(s)
-	if info != nil && info.GetType() == mesos.ContainerInfo_DOCKER {
+	if info.GetType() == mesos.ContainerInfo_DOCKER {
 		args = args[1:] // Docker supplies the program's name itself
 	}
 	command := func(id string) *mesos.CommandInfo {

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -56,7 +56,7 @@ func TestAReconciliationDoesNotHideAReboot(t *testing.T) {
 	s.mesos.Update(task, "s1", mesos.TASK_FAILED, saying(mesos.REASON_RECONCILIATION, ""), func(st *mesos.TaskStatus) { st.UUID = nil })
 	rebooted := saying(mesos.REASON_EXECUTOR_TERMINATED, "Abnormal executor termination: unknown container")
 	s.mesos.Update(task, "s1", mesos.TASK_FAILED, rebooted)
-	wait.Until(t, "the end", func() bool { return s.Status().Live == 0 })
+	testutil.WaitUntil(t, "the end", func() bool { return s.Status().Live == 0 })
 	assert.Equal(t, "state", s.Executors()[0].State, fsm.ExecutorLost)
 }
 

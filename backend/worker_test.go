@@ -13,7 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -24,7 +24,7 @@ func withWorker(p Worker) func(*Config) {
 
 func wantProblem(t *testing.T, status func() Status, text string) {
 	t.Helper()
-	wait.Until(t, "a problem with "+text, func() bool {
+	testutil.WaitUntil(t, "a problem with "+text, func() bool {
 		err := status().Problem
 		return err != nil && strings.Contains(err.Error(), text)
 	})
@@ -146,7 +146,7 @@ func TestAWorkersFieldsOverridePropertiesWhichOverrideDefaults(t *testing.T) {
 		"spark.executor.instances=5")...)
 	for w, want := range map[*Worker]string{{}: "3 330 5", {CPUs: 2, MemoryMiB: 64}: "2 64 5"} {
 		s := assert.Must(readSettings(Context{AppName: "a", Conf: w.properties(conf, coarseGrained)}, coarseGrained))
-		assert.Equal(t, "cores, memory and total", fmt.Sprint(s.ExecutorCores, s.MemoryMiB, s.InitialTotal), want)
+		assert.Equal(t, "cores, memory and total", fmt.Sprint(s.executorCores, s.MemoryMiB, s.InitialTotal), want)
 	}
 	w := Worker{CPUs: 1, MemoryMiB: 1, MaxBackoff: time.Second}
 	for name, field := range map[string]string{

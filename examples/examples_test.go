@@ -15,12 +15,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 const waitTimeout = 60 * time.Second
 
@@ -46,7 +45,7 @@ func start(t *testing.T, program string, args ...string) []*node {
 	t.Helper()
 	var peers []string
 	for i := range 3 {
-		peers = append(peers, fmt.Sprintf("n%d=%s", i+1, port.Addr(t)))
+		peers = append(peers, fmt.Sprintf("n%d=%s", i+1, netutil.ReserveAddr(t)))
 	}
 	dir := t.TempDir()
 	var nodes []*node
@@ -67,7 +66,7 @@ func launch(t *testing.T, program string, args ...string) *node {
 	t.Helper()
 	n := &node{t: t, cmd: exec.Command(program, args...), answers: make(chan string, 16)}
 	n.cmd.Stderr = os.Stderr
-	n.cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGKILL)
+	n.cmd.SysProcAttr = testutil.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGKILL)
 	var err error
 	if n.in, err = n.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
@@ -146,12 +145,12 @@ func TestTheCoarseExampleKeepsItsExecutorsAcrossAFailover(t *testing.T) {
 		return pids
 	}
 	nodes[0].want("scale 2", "ok")
-	wait.Until(t, "two executors", func() bool { return len(executors()) == 2 })
+	testutil.WaitUntil(t, "two executors", func() bool { return len(executors()) == 2 })
 	before := executors()
 
 	// The leader dies.
 	dead := -1
-	wait.Until(t, "a leader", func() bool {
+	testutil.WaitUntil(t, "a leader", func() bool {
 		for i, n := range nodes {
 			if strings.HasPrefix(n.ask("status"), "leads=true") {
 				dead = i
@@ -162,7 +161,7 @@ func TestTheCoarseExampleKeepsItsExecutorsAcrossAFailover(t *testing.T) {
 	nodes[dead].kill()
 	next := nodes[(dead+1)%3]
 	next.want("scale 3", "ok")
-	wait.Until(t, "three executors", func() bool { return len(executors()) == 3 })
+	testutil.WaitUntil(t, "three executors", func() bool { return len(executors()) == 3 })
 	after := executors()
 	for id, pid := range before {
 		if after[id] != pid {
@@ -171,7 +170,7 @@ func TestTheCoarseExampleKeepsItsExecutorsAcrossAFailover(t *testing.T) {
 	}
 	next.want("scale 2", "ok")
 	next.want("kill 0", "ok")
-	wait.Until(t, "two executors again", func() bool { return len(executors()) == 2 })
+	testutil.WaitUntil(t, "two executors again", func() bool { return len(executors()) == 2 })
 	if got := next.ask("kill 99"); !strings.HasPrefix(got, "error: unknown executor") {
 		t.Errorf(`kill 99 printed %q, want "error: unknown executor"`, got)
 	}

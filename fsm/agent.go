@@ -112,12 +112,8 @@ const (
 	initialBackoffMs = 1000   // doubles with each further delay
 	refusalWaitMaxMs = 60_000 // the maximum after launches that Mesos has refused
 
-	unregisteredWaitMs = 10_000 // after ReasonUnregistered, so that other agents can be offered first
+	unregisteredWaitMs = 10_000 // after fsmpb.ReasonUnregistered, so that other agents can be offered first
 )
-
-// ReasonUnregistered is the Executor.Reason of an executor that was killed because it never registered with its driver.
-// That counts as a failure. It is stored as a code, so it must not change.
-const ReasonUnregistered = "it did not register with its driver in time"
 
 // FailedMs returns when an executor of the application last failed on an agent, in log time, or 0.
 func (a *App) FailedMs(agentID string) int64 {
@@ -192,10 +188,10 @@ func lostWithAgent(st *Status) bool {
 	switch st.Reason {
 	case reasonAgentDisconnected, reasonAgentRemoved, reasonAgentRestarted, reasonReregistrationTimeout:
 		return true
-	case ReasonReconciliation:
+	case reasonReconciliation:
 		// The master reports such a loss only once, so a new leader may just find the task missing.
 		// A real failure is kept until it is acknowledged.
-		return TaskState(st.State) != TaskFailed
+		return TaskState(st.State) != fsmpb.TaskFailed
 	}
 	return false
 }
@@ -227,7 +223,7 @@ func (t *txn) countFailure(e *Executor) {
 		if a.ExcludeMs > 0 {
 			x.UntilMs = t.logMs() + a.ExcludeMs
 		}
-		t.recordEvent(&ClusterEvent{What: JournalHostExcluded, Subject: a.ID, Message: e.Host + ": " + x.Reason})
+		t.recordEvent(&ClusterEvent{What: fsmpb.JournalHostExcluded, Subject: a.ID, Message: e.Host + ": " + x.Reason})
 	}
 	next := *a
 	next.Exclusions = t.withExclusion(a.Exclusions, x)

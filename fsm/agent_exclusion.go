@@ -53,8 +53,8 @@ func Team(queue, user string) string {
 	return "queue " + queue
 }
 
-// Covers reports whether x concerns an agent, for any team.
-func Covers(x *AgentExclusion, agentID, host string) bool {
+// covers reports whether x concerns an agent, for any team.
+func covers(x *AgentExclusion, agentID, host string) bool {
 	if x.AgentId == "" {
 		return strings.EqualFold(x.Host, host)
 	}
@@ -71,17 +71,17 @@ func (list AgentExclusions) Index() func(agentID, host string) AgentExclusions {
 	}
 	return func(agentID, host string) AgentExclusions {
 		return slices.DeleteFunc(slices.Concat(byName[agentID], byName[strings.ToLower(host)]), func(x *AgentExclusion) bool {
-			return !Covers(x, agentID, host)
+			return !covers(x, agentID, host)
 		})
 	}
 }
 
-// Barring returns the exclusion that keeps a job off an agent at the log time nowMs, preferably a pause, or nil. An
-// exclusion whose time is up bars all jobs but one.
+// Barring returns the exclusion that keeps a job off an agent at the log time nowMs, preferably a pause, or nil. Once an
+// exclusion's time is up, one job may try the agent (see beginTrial), and the exclusion then bars all others.
 func (list AgentExclusions) Barring(job JobRef, agentID, host string, nowMs int64) (barring *AgentExclusion) {
 	for _, x := range list {
 		switch {
-		case !Covers(x, agentID, host):
+		case !covers(x, agentID, host):
 		case x.Paused:
 			return x
 		case !restricts(x, job):
@@ -119,7 +119,7 @@ func applyChangeAgentExclusion(t *txn, c *fsmpb.ChangeAgentExclusion) *fsmpb.Res
 	var stored *AgentExclusion
 	var list AgentExclusions
 	for _, o := range t.scalars.agentExclusions {
-		if o.AgentId == x.AgentId && o.Team == x.Team && Covers(o, x.AgentId, x.Host) {
+		if o.AgentId == x.AgentId && o.Team == x.Team && covers(o, x.AgentId, x.Host) {
 			stored = o
 		} else {
 			list = append(list, o)
@@ -139,14 +139,15 @@ func applyChangeAgentExclusion(t *txn, c *fsmpb.ChangeAgentExclusion) *fsmpb.Res
 	switch {
 	case x.Team != "": // it does not concern the cluster, and the team's queue may be private
 	case c.Next.GetUntilMs() > stored.GetUntilMs():
-		t.publishEvent(&ClusterEvent{What: JournalAgentExcluded, Subject: name, Message: fmt.Sprintf("after %d failures", x.Failures)})
+		t.publishEvent(&ClusterEvent{What: fsmpb.JournalAgentExcluded, Subject: name, Message: fmt.Sprintf("after %d failures", x.Failures)})
 	case c.Next != nil && c.Next.UntilMs == 0 && stored.GetUntilMs() != 0:
-		t.publishEvent(&ClusterEvent{What: JournalAgentAdmitted, Subject: name})
+		t.publishEvent(&ClusterEvent{What: fsmpb.JournalAgentAdmitted, Subject: name})
 	}
 	return ok()
 }
 
-// applyPauseAgent replaces all exclusions of an agent, or of a host's agents, by a pause or by one that has ended.
+// applyPauseAgent pauses or resumes an agent, or all agents of a host. It replaces all their exclusions by a single one: a pause or,
+// to resume them, an exclusion that has ended, so that earlier failures no longer count.
 func applyPauseAgent(t *txn, c *fsmpb.PauseAgent) *fsmpb.Result {
 	if c.AgentId+c.Host == "" || proto.Size(c) > maxText {
 		return refuse(CodeMalformed, "a pause must name an agent, and have at most %d bytes with its note", maxText)
@@ -155,8 +156,8 @@ func applyPauseAgent(t *txn, c *fsmpb.PauseAgent) *fsmpb.Result {
 	var list AgentExclusions
 	for _, o := range t.scalars.agentExclusions {
 		switch {
-		case Covers(x, o.AgentId, o.Host):
-		case !c.Paused && o.Paused && Covers(o, c.AgentId, c.Host):
+		case covers(x, o.AgentId, o.Host):
+		case !c.Paused && o.Paused && covers(o, c.AgentId, c.Host):
 			return refuse(CodeConflict, "the whole host is paused; run 'ha-dispatcher agents resume %s'", o.Host)
 		default:
 			list = append(list, o)
@@ -167,9 +168,9 @@ func applyPauseAgent(t *txn, c *fsmpb.PauseAgent) *fsmpb.Result {
 	}
 	list = append(list, x)
 	t.scalars.agentExclusions = list
-	e := &ClusterEvent{What: JournalAgentResumed, Subject: cmp.Or(c.AgentId, c.Host), User: c.User, Message: c.Note}
+	e := &ClusterEvent{What: fsmpb.JournalAgentResumed, Subject: cmp.Or(c.AgentId, c.Host), User: c.User, Message: c.Note}
 	if c.Paused {
-		e.What = JournalAgentPaused
+		e.What = fsmpb.JournalAgentPaused
 	}
 	t.publishEvent(e)
 	return ok()

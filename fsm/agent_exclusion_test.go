@@ -13,7 +13,7 @@ import (
 func TestAnExcludedAgentIsTriedByOneJob(t *testing.T) {
 	n := newNode(t)
 	x := &AgentExclusion{AgentId: "a1", UntilMs: n.logMs() + minuteMs}
-	n.ok(NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: x})
+	n.ok(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: x})
 	bars := func(job string) bool {
 		return n.s.AgentExclusions().Barring(JobRef{ID: job}, "a1", "h", n.logMs()) != nil
 	}
@@ -25,16 +25,16 @@ func TestAnExcludedAgentIsTriedByOneJob(t *testing.T) {
 	n.restart()
 	assert.Equal(t, "whether the trial job is barred", bars("trial"), false)
 	assert.Equal(t, "whether another job is barred", bars("other"), true)
-	stale := n.do(NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Old: x})
+	stale := n.do(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Old: x})
 	assert.Equal(t, "a change from before the trial", Code(stale.Code), CodeConflict)
 }
 
 func TestMalformedChangesOfAgentsAreRefused(t *testing.T) {
 	n := newNode(t)
 	for _, r := range []*fsmpb.Result{
-		n.do(NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{}),
-		n.do(NumberPauseAgent, &fsmpb.PauseAgent{Paused: true}),
-		n.do(NumberPauseAgent, &fsmpb.PauseAgent{Host: "h", Paused: true, Note: strings.Repeat("x", maxText)}),
+		n.do(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{}),
+		n.do(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{Paused: true}),
+		n.do(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{Host: "h", Paused: true, Note: strings.Repeat("x", maxText)}),
 	} {
 		assert.Equal(t, "the code", Code(r.Code), CodeMalformed)
 	}
@@ -43,7 +43,7 @@ func TestMalformedChangesOfAgentsAreRefused(t *testing.T) {
 func TestARestoreLeavesAgentsPaused(t *testing.T) {
 	n := newNode(t)
 	archive := n.archive()
-	n.ok(NumberPauseAgent, &fsmpb.PauseAgent{Host: "h", Paused: true, Note: "disk"})
+	n.ok(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{Host: "h", Paused: true, Note: "disk"})
 	n.goBackTo(archive)
 	assert.Equal(t, "the note", n.s.AgentExclusions().Barring(JobRef{}, "any", "H", 0).GetReason(), "disk")
 }
@@ -53,8 +53,8 @@ func TestAnExecutorThatNeverRegisteredCountsAsFailedOnlyWithTheNewCommandSet(t *
 		n := newNode(t)
 		n.set = set
 		task := n.executor(n.app("app", 1), "a1")
-		n.ok(NumberKillExecutors, &fsmpb.KillExecutors{AppId: "app", TaskIds: []string{task}, Reason: ReasonUnregistered})
-		n.execStatus("app", task, TaskKilled)
+		n.ok(fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "app", TaskIds: []string{task}, Reason: fsmpb.ReasonUnregistered})
+		n.execStatus("app", task, fsmpb.TaskKilled)
 		a, _ := n.s.App("app")
 		assert.Equal(t, fmt.Sprint("whether it counts in command set ", set), a.FailedMs("a1") != 0, want)
 	}

@@ -23,17 +23,17 @@ func TestOnlyAnExecutorsOwnFaultExcludesItsAgent(t *testing.T) {
 		change        func(*Status)
 		before, since ExecutorState
 	}{
-		{"a reboot", TaskFailed, rebooted, ExecutorFailed, ExecutorLost},
-		{"an agent marked gone", TaskGoneByOperator, reason(31), ExecutorFailed, ExecutorLost},
-		{"an ACL", TaskError, reason(15), ExecutorLost, ExecutorFailed},
+		{"a reboot", fsmpb.TaskFailed, rebooted, ExecutorFailed, ExecutorLost},
+		{"an agent marked gone", fsmpb.TaskGoneByOperator, reason(31), ExecutorFailed, ExecutorLost},
+		{"an ACL", fsmpb.TaskError, reason(15), ExecutorLost, ExecutorFailed},
 	} {
 		for set, want := range map[uint32]ExecutorState{commandset.FaultsSince - 1: c.before, commandset.FaultsSince: c.since} {
 			n := newNode(t)
 			n.set = set
 			app := n.app("app", 2)
 			for _, task := range []string{n.executor(app, "a1"), n.executor(app, "a1")} {
-				if c.state != TaskError {
-					n.execStatus(app, task, TaskRunning)
+				if c.state != fsmpb.TaskError {
+					n.execStatus(app, task, fsmpb.TaskRunning)
 				}
 				n.execStatus(app, task, c.state, c.change)
 				n.wantExecutor(app, task, want)
@@ -52,8 +52,8 @@ func TestADriverIsLostWhenItsHostReboots(t *testing.T) {
 		n.set = set
 		id := n.submit(nil)
 		task := n.launch(id)
-		n.status(task, TaskRunning)
-		n.status(task, TaskFailed, rebooted)
+		n.status(task, fsmpb.TaskRunning)
+		n.status(task, fsmpb.TaskFailed, rebooted)
 		assert.Equal(t, "state", n.driver(id).State, want)
 	}
 }
@@ -62,8 +62,8 @@ func TestADriverIsLostWhenItsHostReboots(t *testing.T) {
 func (n *node) delayAfter(app string, ranMs int64, state TaskState) int64 {
 	tasks := []string{n.executor(app, "a1"), n.executor(app, "a1")}
 	for _, task := range tasks {
-		if state != TaskError {
-			n.execStatus(app, task, TaskRunning)
+		if state != fsmpb.TaskError {
+			n.execStatus(app, task, fsmpb.TaskRunning)
 		}
 	}
 	n.now += ranMs
@@ -84,7 +84,7 @@ func TestRefusedLaunchesAreRepeatedMoreAndMoreSlowly(t *testing.T) {
 	app := n.app("app", 2)
 	var delays []int64
 	for range 8 {
-		delays = append(delays, n.delayAfter(app, 0, TaskError))
+		delays = append(delays, n.delayAfter(app, 0, fsmpb.TaskError))
 	}
 	assert.Equal(t, "delays", fmt.Sprint(delays), "[1000 2000 4000 8000 16000 32000 60000 60000]")
 }
@@ -92,13 +92,13 @@ func TestRefusedLaunchesAreRepeatedMoreAndMoreSlowly(t *testing.T) {
 func TestAPoolBacksOffInsteadOfExcludingAnAgent(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 2)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, MaxAgentFailures: 2, Options: &fsmpb.AppOptions{MaxBackoffMs: 5000}})
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, MaxAgentFailures: 2, Name: "as when a node starts"})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, MaxAgentFailures: 2, Options: &fsmpb.AppOptions{MaxBackoffMs: 5000}})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, MaxAgentFailures: 2, Name: "as when a node starts"})
 	var delays []int64
-	for _, state := range []TaskState{TaskFailed, TaskFinished, TaskFailed, TaskFailed, TaskFailed} {
+	for _, state := range []TaskState{fsmpb.TaskFailed, fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskFailed, fsmpb.TaskFailed} {
 		delays = append(delays, n.delayAfter(app, 10, state))
 	}
-	delays = append(delays, n.delayAfter(app, 5000, TaskFailed))
+	delays = append(delays, n.delayAfter(app, 5000, fsmpb.TaskFailed))
 	assert.Equal(t, "delays", fmt.Sprint(delays), "[1000 2000 4000 5000 5000 1000]")
 	checkInvariants(t, n.s)
 }
@@ -107,14 +107,14 @@ func TestAForcedStopEndsAnApplicationAtOnce(t *testing.T) {
 	for _, set := range []uint32{commandset.ForcedStopSince - 1, commandset.ForcedStopSince} {
 		n := newNode(t)
 		n.set = set
-		n.execStatus("app", n.executor(n.app("app", 1), "a1"), TaskRunning)
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new", FrameworkId: "never-subscribed"})
+		n.execStatus("app", n.executor(n.app("app", 1), "a1"), fsmpb.TaskRunning)
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new", FrameworkId: "never-subscribed"})
 		for _, id := range []string{"app", "new"} {
-			n.ok(NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
+			n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
 			if a, _ := n.s.App(id); a.Over() != (set == commandset.ForcedStopSince) {
 				t.Errorf("set %d: %s is over = %t", set, id, a.Over())
 			}
-			wantCode(t, n.do(NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true}).Code, CodeUnchanged)
+			wantCode(t, n.do(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true}).Code, CodeUnchanged)
 		}
 		checkInvariants(t, n.s)
 	}
@@ -126,8 +126,8 @@ func TestAnAgentThatLosesEveryContainerIsExcluded(t *testing.T) {
 	app := n.app("app", 1)
 	for range 2 {
 		task := n.executor(app, "a1")
-		n.execStatus(app, task, TaskRunning)
-		n.execStatus(app, task, TaskGone, reason(containerUpdateFailed))
+		n.execStatus(app, task, fsmpb.TaskRunning)
+		n.execStatus(app, task, fsmpb.TaskGone, reason(containerUpdateFailed))
 		n.wantExecutor(app, task, ExecutorLost)
 	}
 	if a, _ := n.s.App(app); a.Excluded("a1", "", n.logMs()) == nil {
@@ -139,7 +139,7 @@ func TestTheExclusionOfAnAgentSparesOtherAgentsOnItsHost(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 1)
 	for range 2 {
-		n.execStatus(app, n.executor(app, "a1"), TaskFailed)
+		n.execStatus(app, n.executor(app, "a1"), fsmpb.TaskFailed)
 	}
 	a, _ := n.s.App(app)
 	assert.Equal(t, "the failing agent is excluded", a.Excluded("a1", "host-a1", n.logMs()) != nil, true)
@@ -150,8 +150,8 @@ func TestADroppedLaunchDoesNotShortenADelay(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 2)
 	refused, dropped := n.executor(app, "a1"), n.executor(app, "a1")
-	n.execStatus(app, refused, TaskError)
-	n.execStatus(app, dropped, TaskDropped)
+	n.execStatus(app, refused, fsmpb.TaskError)
+	n.execStatus(app, dropped, fsmpb.TaskDropped)
 	a, _ := n.s.App(app)
 	assert.Equal(t, "delay", a.NotBeforeMs("a1")-n.logMs(), initialBackoffMs)
 }
@@ -162,8 +162,8 @@ func TestAFailedFetchOfUploadsIsNoFailure(t *testing.T) {
 		n := newNode(t)
 		n.set = set
 		app := n.app("app", 1)
-		n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
-		n.execStatus(app, "0", TaskFailed, reason(containerLaunchFailed))
+		n.ok(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
+		n.execStatus(app, "0", fsmpb.TaskFailed, reason(containerLaunchFailed))
 		a, _ := n.s.App(app)
 		if counted := a.Exclusions[0].Failures > 0; counted != (set < commandset.BundlesSince) {
 			t.Errorf("set %d: counted = %t", set, counted)
@@ -175,8 +175,8 @@ func TestAnExecutorWithUploadsFailsIfItExceedsALimitBeforeItStarts(t *testing.T)
 	const memoryLimit = 8
 	n := newNode(t)
 	app := n.app("app", 1)
-	n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
-	n.execStatus(app, "0", TaskFailed, reason(memoryLimit))
+	n.ok(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
+	n.execStatus(app, "0", fsmpb.TaskFailed, reason(memoryLimit))
 	n.wantExecutor(app, "0", ExecutorFailed)
 }
 
@@ -185,7 +185,7 @@ func TestAnExecutorWithUploadsFailsIfItExceedsALimitBeforeItStarts(t *testing.T)
 func TestTheDriverReplacesItsExcludedHosts(t *testing.T) {
 	n := newNode(t)
 	n.app("app", 1)
-	n.ok(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "app", Host: "c", Reason: "by an operator"})
+	n.ok(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "app", Host: "c", Reason: "by an operator"})
 	excluding := func(hosts ...string) *fsmpb.Hosts { return &fsmpb.Hosts{Names: hosts} }
 	for _, c := range []struct {
 		request *fsmpb.SetTotals
@@ -198,7 +198,7 @@ func TestTheDriverReplacesItsExcludedHosts(t *testing.T) {
 		{&fsmpb.SetTotals{KeepTotals: true, Excluded: excluding()}, 3, []string{"c"}},
 	} {
 		c.request.AppId = "app"
-		n.ok(NumberSetTotals, c.request)
+		n.ok(fsmpb.NumberSetTotals, c.request)
 		a, _ := n.s.App("app")
 		var excluded []string
 		for _, host := range []string{"a", "b", "c", "d"} {
@@ -216,10 +216,11 @@ func TestMaintenanceIsAnnouncedToEachExecutorOfTheAgentOnce(t *testing.T) {
 	n := newNode(t)
 	n.app("app", 3)
 	there, elsewhere := n.executor("app", "a1"), n.executor("app", "a2")
-	n.execStatus("app", there, TaskRunning)
+	n.execStatus("app", there, fsmpb.TaskRunning)
 	announce := func(startMs int64) (Code, []Change) {
 		next := n.s.Feed().Next()
-		r := n.do(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: "app", Agents: []*fsmpb.Maintenance{{AgentId: "a1", StartMs: startMs}}})
+		r := n.do(fsmpb.NumberAnnounceMaintenance,
+			&fsmpb.AnnounceMaintenance{AppId: "app", Agents: []*fsmpb.Maintenance{{AgentId: "a1", StartMs: startMs}}})
 		changes, _, _ := n.s.Feed().Since(next, 0)
 		return Code(r.Code), changes
 	}
@@ -255,9 +256,9 @@ func aroundAgentRestarts(t *testing.T, test func(n *node, since bool)) {
 
 func TestOnlyTheFirstRegistrationDecidesOnCheckpointing(t *testing.T) {
 	aroundAgentRestarts(t, func(n *node, since bool) {
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Checkpoint: true})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Checkpoint: true})
 		n.set = CommandVersion
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Name: "renamed", Checkpoint: !since})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Name: "renamed", Checkpoint: !since})
 		if a, _ := n.s.App("app"); a.Checkpoint != since {
 			t.Errorf("Checkpoint = %t, want %t", a.Checkpoint, since)
 		}
@@ -270,17 +271,17 @@ func TestAnExecutorThatIsLostWithItsAgentIsNoFailure(t *testing.T) {
 		reason int32
 		counts bool
 	}{
-		{TaskLost, reasonAgentDisconnected, false},
-		{TaskLost, reasonAgentRemoved, false},
-		{TaskLost, reasonAgentRestarted, false},
-		{TaskGone, reasonReregistrationTimeout, false},
-		{TaskGone, ReasonReconciliation, false},
-		{TaskFailed, ReasonReconciliation, true},
+		{fsmpb.TaskLost, reasonAgentDisconnected, false},
+		{fsmpb.TaskLost, reasonAgentRemoved, false},
+		{fsmpb.TaskLost, reasonAgentRestarted, false},
+		{fsmpb.TaskGone, reasonReregistrationTimeout, false},
+		{fsmpb.TaskGone, reasonReconciliation, false},
+		{fsmpb.TaskFailed, reasonReconciliation, true},
 	} {
 		aroundAgentRestarts(t, func(n *node, since bool) {
 			app := n.app("app", 1)
 			task := n.executor(app, "a1")
-			n.execStatus(app, task, TaskRunning)
+			n.execStatus(app, task, fsmpb.TaskRunning)
 			n.execStatus(app, task, c.state, reason(c.reason))
 			a, _ := n.s.App(app)
 			if got, want := len(a.Exclusions) > 0, c.counts || !since; got != want {
@@ -294,10 +295,10 @@ func TestAdmittingAHostAdmitsOnlyItsAgents(t *testing.T) {
 	aroundAgentRestarts(t, func(n *node, since bool) {
 		app := n.app("app", 1)
 		for _, agent := range []string{"a1", "a1", "a2", "a2"} {
-			n.execStatus(app, n.executor(app, agent), TaskFailed)
+			n.execStatus(app, n.executor(app, agent), fsmpb.TaskFailed)
 		}
-		n.ok(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, Host: "host-a1"})
-		n.ok(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, Host: "host-a1", Lift: true})
+		n.ok(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, Host: "host-a1"})
+		n.ok(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, Host: "host-a1", Lift: true})
 		a, _ := n.s.App(app)
 		for agent, want := range map[string]bool{"a1": !since, "a2": true} {
 			if got := a.Excluded(agent, "host-"+agent, n.logMs()) != nil; got != want {
@@ -312,10 +313,10 @@ func TestARunningExecutorDoesNotLiftTheExclusionOfItsAgent(t *testing.T) {
 	app := n.app("app", 4)
 	first, second := n.executor(app, "a1"), n.executor(app, "a1")
 	dropped, late := n.executor(app, "a1"), n.executor(app, "a1")
-	n.execStatus(app, first, TaskFailed)
-	n.execStatus(app, second, TaskFailed)
-	n.execStatus(app, dropped, TaskDropped)
-	n.execStatus(app, late, TaskRunning)
+	n.execStatus(app, first, fsmpb.TaskFailed)
+	n.execStatus(app, second, fsmpb.TaskFailed)
+	n.execStatus(app, dropped, fsmpb.TaskDropped)
+	n.execStatus(app, late, fsmpb.TaskRunning)
 	a, _ := n.s.App(app)
 	assert.Equal(t, "excluded", a.Excluded("a1", "", n.logMs()) != nil, true)
 }
@@ -323,11 +324,12 @@ func TestARunningExecutorDoesNotLiftTheExclusionOfItsAgent(t *testing.T) {
 func TestAnExecutorThatLeavesAsAskedCausesNoBackoff(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 1)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, Options: &fsmpb.AppOptions{MaxBackoffMs: 5000}})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, Options: &fsmpb.AppOptions{MaxBackoffMs: 5000}})
 	task := n.executor(app, "a1")
-	n.execStatus(app, task, TaskRunning)
-	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: app, Agents: []*fsmpb.Maintenance{{AgentId: "a1", StartMs: n.now}}})
-	n.execStatus(app, task, TaskFinished)
+	n.execStatus(app, task, fsmpb.TaskRunning)
+	n.ok(fsmpb.NumberAnnounceMaintenance,
+		&fsmpb.AnnounceMaintenance{AppId: app, Agents: []*fsmpb.Maintenance{{AgentId: "a1", StartMs: n.now}}})
+	n.execStatus(app, task, fsmpb.TaskFinished)
 	a, _ := n.s.App(app)
 	assert.Equal(t, "the end of the delay", a.NotBeforeMs("a1"), 0)
 }
@@ -337,8 +339,8 @@ func TestLostContainersOfTasksDoNotCountAgainstTheirAgent(t *testing.T) {
 	n := subscribed(t)
 	app := n.tasksApp("app")
 	task := n.task(app, "a1", 0)
-	n.execStatus(app, task, TaskRunning)
-	n.execStatus(app, task, TaskGone, reason(containerUpdateFailed))
+	n.execStatus(app, task, fsmpb.TaskRunning)
+	n.execStatus(app, task, fsmpb.TaskGone, reason(containerUpdateFailed))
 	a, _ := n.s.App(app)
 	assert.Equal(t, "agents with failures", len(a.Exclusions), 0)
 }
@@ -348,7 +350,7 @@ func TestAnApplicationRecordsEachAgentOnceUpToTheLimit(t *testing.T) {
 	app := n.app("app", 9)
 	runOn := func(agents ...string) {
 		for _, agent := range agents {
-			n.execStatus(app, n.executor(app, agent), TaskRunning)
+			n.execStatus(app, n.executor(app, agent), fsmpb.TaskRunning)
 		}
 	}
 	runOn("b", "a", "b")
@@ -367,7 +369,7 @@ func TestAKnownAgentIsStillExcludedWhenTheListIsFull(t *testing.T) {
 	app := n.app("app", 9)
 	n.hostedAs(app).Exclusions = slices.Repeat([]*Exclusion{{}}, maxExclusions-1)
 	for _, wantExcluded := range []bool{false, true, false, true} {
-		n.execStatus(app, n.executor(app, "a"), TaskFailed)
+		n.execStatus(app, n.executor(app, "a"), fsmpb.TaskFailed)
 		assert.Equal(t, "excluded", n.hostedAs(app).Excluded("a", "", n.logMs()) != nil, wantExcluded)
 		if wantExcluded {
 			n.now += 60_000 // the exclusion expires
@@ -383,11 +385,11 @@ func TestFailuresCountAgainstAnAgentForExactlyAnHour(t *testing.T) {
 		n := subscribed(t)
 		app := n.app("app", 9)
 		first, second := n.executor(app, "a"), n.executor(app, "a")
-		n.execStatus(app, first, TaskRunning)
+		n.execStatus(app, first, fsmpb.TaskRunning)
 		n.now += c.ranMs
-		n.execStatus(app, first, TaskFailed)
+		n.execStatus(app, first, fsmpb.TaskFailed)
 		n.now += c.betweenMs
-		n.execStatus(app, second, TaskFailed)
+		n.execStatus(app, second, fsmpb.TaskFailed)
 		assert.Equal(t, fmt.Sprintf("excluded in %+v", c), n.hostedAs(app).Excluded("a", "", n.logMs()) != nil, c.excluded)
 	}
 }
@@ -397,10 +399,10 @@ func TestARunningExecutorResetsTheDelayButNotTheFailuresOfItsAgent(t *testing.T)
 	app := n.app("app", 9)
 	failed, dropped := n.executor(app, "a"), n.executor(app, "a")
 	running := n.executor(app, "a")
-	n.execStatus(app, failed, TaskFailed)
-	n.execStatus(app, dropped, TaskDropped)
-	n.execStatus(app, running, TaskRunning)
+	n.execStatus(app, failed, fsmpb.TaskFailed)
+	n.execStatus(app, dropped, fsmpb.TaskDropped)
+	n.execStatus(app, running, fsmpb.TaskRunning)
 	assert.Equal(t, "the end of the delay", n.hostedAs(app).NotBeforeMs("a"), 0)
-	n.execStatus(app, running, TaskFailed)
+	n.execStatus(app, running, fsmpb.TaskFailed)
 	assert.Equal(t, "excluded", n.hostedAs(app).Excluded("a", "", n.logMs()) != nil, true)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
-// App is an application in client mode: a framework of its own, with executors.
+// App is an application, in client or cluster mode: a framework of its own, with executors.
 // It is immutable: every change creates a new one. Its executors are separate
 // records, so that a status update of one doesn't copy the others.
 type App struct {
@@ -118,14 +118,11 @@ func (a *App) PreferredHosts() []string {
 	return sortedSet(names)
 }
 
-// ExcludedByDriver is the reason of an exclusion from App.ExcludedHosts.
-const ExcludedByDriver = "excluded by its driver"
-
 // Excluded returns the exclusion that keeps executors off this agent, or nil. An exclusion applies to one agent if it
 // has an agent id, and otherwise to all agents of its host. nowMs is in log time.
 func (a *App) Excluded(agentID, host string, nowMs int64) *Exclusion {
 	if _, found := slices.BinarySearch(a.ExcludedHosts, host); found {
-		return &Exclusion{Host: host, Excluded: true, Reason: ExcludedByDriver}
+		return &Exclusion{Host: host, Excluded: true, Reason: fsmpb.ExcludedByDriver}
 	}
 	for _, x := range a.Exclusions {
 		applies := (x.AgentId != "" && x.AgentId == agentID) || (x.AgentId == "" && x.Host == host)
@@ -186,7 +183,7 @@ const (
 	maxApps       = 10_000 // including those that have ended and are still kept
 	maxProfiles   = 1000   // per application
 	maxHosts      = 10_000 // in a list of preferred or excluded hosts
-	maxExclusions = 10_000 // per application; also limits App.Agents
+	maxExclusions = 10_000 // per application; also limits App.Agents, and the cluster's AgentExclusions
 	maxName       = 255    // bytes in a host name, agent id or framework id
 )
 

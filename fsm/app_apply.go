@@ -101,7 +101,7 @@ func (t *txn) dropApp(a *App) {
 	t.records.apps.Delete(a.ID)
 	t.moveCostToDriver(a)
 	t.keepAppOutcome(a)
-	t.keepOrigin(a.Origin, NumberHostApp, a.ID)
+	t.keepOrigin(a.Origin, fsmpb.NumberHostApp, a.ID)
 }
 
 // setApp stores a, which must not be modified afterward, and emits a change.
@@ -300,7 +300,7 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	a := t.appOf(c.App)
 	a.FailoverTimeoutMs, a.Heard, a.HeardMs = c.FailoverTimeoutMs, 1, t.timeMs
 	a.SecretSalt, a.SecretHash, a.FineGrained = c.SecretSalt, c.SecretHash, c.FineGrained
-	a.RegisteredBy = Clip(c.RegisteredBy, maxName)
+	a.RegisteredBy = fsmpb.Clip(c.RegisteredBy, maxName)
 	a.Origin = t.origin
 	t.indexOrigin(a.Origin, originOfApp)
 	a = t.withOwner(a, c.Queue)

@@ -12,7 +12,7 @@ import (
 
 func TestOnlyValidApplicationsAreRegistered(t *testing.T) {
 	n := newNode(t)
-	register := func(c *fsmpb.RegisterApp) *fsmpb.Result { return n.do(NumberRegisterApp, c) }
+	register := func(c *fsmpb.RegisterApp) *fsmpb.Result { return n.do(fsmpb.NumberRegisterApp, c) }
 	for _, c := range []struct {
 		name string
 		body *fsmpb.RegisterApp
@@ -50,7 +50,7 @@ func TestOnlyValidApplicationsAreRegistered(t *testing.T) {
 func TestExecutorTotalsAreValidatedAndSorted(t *testing.T) {
 	n := newNode(t)
 	n.app("app", 1)
-	set := func(c *fsmpb.SetTotals) Code { return Code(n.do(NumberSetTotals, c).Code) }
+	set := func(c *fsmpb.SetTotals) Code { return Code(n.do(fsmpb.NumberSetTotals, c).Code) }
 	many := make([]*ProfileTotal, maxProfiles+1)
 	for i := range many {
 		many[i] = &ProfileTotal{Profile: uint32(i)}
@@ -85,7 +85,7 @@ func TestLaunchesThatNeverReachAnAgentAreNotRepeatedAtOnce(t *testing.T) {
 	n.app("app", 2)
 	var waits []int64
 	for range 10 {
-		n.execStatus("app", n.executor("app", "a1"), TaskDropped)
+		n.execStatus("app", n.executor("app", "a1"), fsmpb.TaskDropped)
 		a, _ := n.s.App("app")
 		waits = append(waits, a.NotBeforeMs("a1")-n.logMs())
 		n.now += 20_000
@@ -95,7 +95,7 @@ func TestLaunchesThatNeverReachAnAgentAreNotRepeatedAtOnce(t *testing.T) {
 	}
 	got := fmt.Sprint(waits)
 	assert.Equal(t, "delays", got, "[50 100 200 400 800 1600 3200 6400 10000 10000]")
-	n.execStatus("app", n.executor("app", "a1"), TaskRunning)
+	n.execStatus("app", n.executor("app", "a1"), fsmpb.TaskRunning)
 	if a, _ := n.s.App("app"); len(a.Exclusions) != 0 {
 		t.Errorf("exclusions after an executor has started: %v, want none", a.Exclusions)
 	}
@@ -108,14 +108,14 @@ func TestEndedExecutorsAreForgottenAndTheirNumbersAreNot(t *testing.T) {
 	n.app("app2", 1)
 	other := n.executor("app2", "a1")
 	for range retainedExecutors + 20 {
-		n.execStatus("app", n.executor("app", "a1"), TaskFinished)
+		n.execStatus("app", n.executor("app", "a1"), fsmpb.TaskFinished)
 	}
 	kept := 0
 	n.s.View().Executors("app", func(*Executor) bool { kept++; return true })
 	if _, found := n.s.Executor("app", "19"); found || kept != retainedExecutors {
 		t.Errorf("%d executors are kept (number 19: %t), want %d without number 19", kept, found, retainedExecutors)
 	}
-	if r := n.execStatus("app", "3", TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
+	if r := n.execStatus("app", "3", fsmpb.TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
 		t.Errorf("a forgotten executor that runs: %v, want CodeStale with Kill", r)
 	}
 	wantCode(t, n.killExec("app", "3").Code, CodeUnchanged)
@@ -126,12 +126,12 @@ func TestEndedExecutorsAreForgottenAndTheirNumbersAreNot(t *testing.T) {
 func TestAnEndedApplicationIsEvictedForANewOne(t *testing.T) {
 	n := newNode(t)
 	for i := range maxApps {
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: fmt.Sprintf("app-%d", i)})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: fmt.Sprintf("app-%d", i)})
 	}
 	another := &fsmpb.RegisterApp{AppId: "another"}
-	wantCode(t, n.do(NumberRegisterApp, another).Code, CodeQueueFull)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app-5"})
-	wantCode(t, n.do(NumberRegisterApp, another).Code, CodeOK)
+	wantCode(t, n.do(fsmpb.NumberRegisterApp, another).Code, CodeQueueFull)
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app-5"})
+	wantCode(t, n.do(fsmpb.NumberRegisterApp, another).Code, CodeOK)
 	if _, found := n.s.App("app-5"); found {
 		t.Error("the stopped application app-5 is still known, want it evicted")
 	}
@@ -140,7 +140,7 @@ func TestAnEndedApplicationIsEvictedForANewOne(t *testing.T) {
 // host registers a hosted application and subscribes its framework.
 func (n *node) host(id string) *App {
 	n.t.Helper()
-	n.ok(NumberHostApp, hostedApp(id))
+	n.ok(fsmpb.NumberHostApp, hostedApp(id))
 	n.appEvent(id, FrameworkSubscribe, "fw-"+id)
 	return n.hostedAs(id)
 }
@@ -170,13 +170,13 @@ func hostedApp(id string) *fsmpb.HostApp {
 // generated id, one expired.
 func smallHosted(n *node) {
 	n.host("hosted")
-	n.execStatus("hosted", n.executor("hosted", "a1"), TaskRunning)
-	n.ok(NumberHostApp, hostedApp(""))
+	n.execStatus("hosted", n.executor("hosted", "a1"), fsmpb.TaskRunning)
+	n.ok(fsmpb.NumberHostApp, hostedApp(""))
 	n.host("gone")
 	n.executor("gone", "a2")
 	n.now += 11
-	n.ok(NumberKeepApp, &fsmpb.KeepApp{AppId: "hosted"})
-	n.ok(NumberExpireApp, &fsmpb.ExpireApp{AppId: "gone", Heard: 1, Reason: "its driver stayed away"})
+	n.ok(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "hosted"})
+	n.ok(fsmpb.NumberExpireApp, &fsmpb.ExpireApp{AppId: "gone", Heard: 1, Reason: "its driver stayed away"})
 }
 
 func TestHostingAnApplicationStoresItOrRefusesAConflict(t *testing.T) {
@@ -184,7 +184,7 @@ func TestHostingAnApplicationStoresItOrRefusesAConflict(t *testing.T) {
 	n.app("library", 1)
 	n.host("app")
 	n.host("over")
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "over"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "over"})
 	for _, c := range []struct {
 		name   string
 		id     string
@@ -200,7 +200,7 @@ func TestHostingAnApplicationStoresItOrRefusesAConflict(t *testing.T) {
 		{"an id with a slash", "a/b", nil, CodeMalformed},
 		{"no application", "x", func(c *fsmpb.HostApp) { c.App = nil }, CodeMalformed},
 		{"no timeout", "x", func(c *fsmpb.HostApp) { c.FailoverTimeoutMs = 0 }, CodeMalformed},
-		{"endless timeout", "x", func(c *fsmpb.HostApp) { c.FailoverTimeoutMs = MaxTimeMs + 1 }, CodeMalformed},
+		{"endless timeout", "x", func(c *fsmpb.HostApp) { c.FailoverTimeoutMs = fsmpb.MaxTimeMs + 1 }, CodeMalformed},
 		{"long specification", "x", func(c *fsmpb.HostApp) { c.App.Spec = make([]byte, maxSpec+1) }, CodeMalformed},
 		{"negative total", "x", func(c *fsmpb.HostApp) { c.App.Totals[0].Total = -1 }, CodeMalformed},
 		{"the framework of the cluster", "x", func(c *fsmpb.HostApp) { c.App.FrameworkId = "fw" }, CodeFrameworkID},
@@ -213,7 +213,7 @@ func TestHostingAnApplicationStoresItOrRefusesAConflict(t *testing.T) {
 			c.change(body)
 		}
 		check := func() {
-			if r := n.do(NumberHostApp, body); Code(r.Code) != c.want {
+			if r := n.do(fsmpb.NumberHostApp, body); Code(r.Code) != c.want {
 				t.Errorf("%s: %s %s, want %s", c.name, Code(r.Code), r.Message, c.want)
 			}
 		}
@@ -237,13 +237,13 @@ func TestGeneratedApplicationIDsAreUnique(t *testing.T) {
 	n := newNode(t)
 	n.host("app-0002")
 	s := n.stamp()
-	first := n.stamped(NumberHostApp, s, hostedApp(""))
-	again := n.stamped(NumberHostApp, s, hostedApp(""))
+	first := n.stamped(fsmpb.NumberHostApp, s, hostedApp(""))
+	again := n.stamped(fsmpb.NumberHostApp, s, hostedApp(""))
 	assert.Equal(t, "first.AppId", first.AppId, "app-0003")
 	assert.Equal(t, "again.AppId", again.AppId, first.AppId)
 	assert.Equal(t, "again.RepeatedRequest", again.RepeatedRequest, true)
 	assert.Equal(t, "again.DriverId", again.DriverId, "")
-	if r := n.ok(NumberHostApp, hostedApp("")); r.AppId != "app-0004" && r.AppId != "app-0003" || r.AppId == first.AppId {
+	if r := n.ok(fsmpb.NumberHostApp, hostedApp("")); (r.AppId != "app-0004" && r.AppId != "app-0003") || r.AppId == first.AppId {
 		t.Errorf("got %v, want app-0003 or app-0004, but not %s again", r, first.AppId)
 	}
 }
@@ -255,26 +255,26 @@ func TestAHeartbeatCancelsAPendingExpiry(t *testing.T) {
 	expire := &fsmpb.ExpireApp{AppId: "app", Heard: a.Heard, Reason: "away"}
 	n.now -= 5000 // a node whose clock is slow
 	feed := n.s.Feed().Next()
-	n.ok(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"})
+	n.ok(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "app"})
 	b := n.hostedAs("app")
 	assert.Equal(t, "Heard", b.Heard, a.Heard+1)
 	assert.Equal(t, "HeardMs", b.HeardMs, a.HeardMs)
 	assert.Equal(t, "Feed().Next()", n.s.Feed().Next(), feed)
-	n.wantUnchanged(func() { wantCode(t, n.do(NumberExpireApp, expire).Code, CodeConflict) })
+	n.wantUnchanged(func() { wantCode(t, n.do(fsmpb.NumberExpireApp, expire).Code, CodeConflict) })
 	n.wantExecutor("app", task, ExecutorLaunching)
 	expire.Heard++
-	n.ok(NumberExpireApp, expire)
+	n.ok(fsmpb.NumberExpireApp, expire)
 	b = n.hostedAs("app")
 	assert.Equal(t, "Stopped", b.Stopped, true)
 	assert.Equal(t, "StopReason", b.StopReason, "away")
 	n.wantExecutor("app", task, ExecutorDraining)
 	n.wantUnchanged(func() {
-		wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"}).Code, CodeTerminated)
-		wantCode(t, n.do(NumberExpireApp, expire).Code, CodeTerminated)
-		wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "nobody"}).Code, CodeNotFound)
+		wantCode(t, n.do(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "app"}).Code, CodeTerminated)
+		wantCode(t, n.do(fsmpb.NumberExpireApp, expire).Code, CodeTerminated)
+		wantCode(t, n.do(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "nobody"}).Code, CodeNotFound)
 	})
 	n.app("library", 1)
-	n.wantUnchanged(func() { wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "library"}).Code, CodeIllegal) })
+	n.wantUnchanged(func() { wantCode(t, n.do(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "library"}).Code, CodeIllegal) })
 	checkInvariants(t, n.s)
 }
 
@@ -282,8 +282,8 @@ func TestEndedHostedApplicationsAreEvictedByCountAndSize(t *testing.T) {
 	over := func(n *node, i int, size int) string {
 		body := hostedApp(fmt.Sprintf("app-%04d", i))
 		body.App.Spec = []byte(strings.Repeat("s", size))
-		n.ok(NumberHostApp, body)
-		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: body.App.AppId})
+		n.ok(fsmpb.NumberHostApp, body)
+		n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: body.App.AppId})
 		return body.App.AppId
 	}
 	count := func(n *node) (apps int) {
@@ -315,7 +315,7 @@ func TestEndedHostedApplicationsAreEvictedByCountAndSize(t *testing.T) {
 func TestAFrameworkIDIsFreeOnlyWhenItsApplicationIsOver(t *testing.T) {
 	n := subscribed(t)
 	n.host("a")
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "a"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "a"})
 	wantCode(t, n.hostIn("", "b", "fw-a"), CodeFrameworkID)
 	n.appEvent("a", FrameworkTearDown, "")
 	wantCode(t, n.hostIn("", "b", "fw-a"), CodeOK)
@@ -324,11 +324,11 @@ func TestAFrameworkIDIsFreeOnlyWhenItsApplicationIsOver(t *testing.T) {
 func TestTheOldestEndedApplicationMakesRoomForAHostedOne(t *testing.T) {
 	n := newNode(t)
 	for _, id := range []string{"b", "a", "c"} {
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: id})
-		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: id})
+		n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
 	}
 	n.s.records.apps = padded[string, *App]{n.s.records.apps, maxApps - 3}
-	n.ok(NumberHostApp, hostedApp("new"))
+	n.ok(fsmpb.NumberHostApp, hostedApp("new"))
 	for id, want := range map[string]bool{"a": true, "b": false, "c": true, "new": true} {
 		assert.Equal(t, id+" is kept", wasFound(n.s.App(id)), want)
 	}
@@ -337,7 +337,7 @@ func TestTheOldestEndedApplicationMakesRoomForAHostedOne(t *testing.T) {
 func TestRegisteringAgainUpdatesTheSettingsButNotTheTotals(t *testing.T) {
 	n := newNode(t)
 	n.app("app", 3)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Name: "new", User: "v", MaxAgentFailures: 7, ExcludeMs: 8})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Name: "new", User: "v", MaxAgentFailures: 7, ExcludeMs: 8})
 	a := n.hostedAs("app")
 	assert.Equal(t, "settings", fmt.Sprint(a.Name, " ", a.User, " ", a.MaxAgentFailures, a.ExcludeMs, a.Total(0)), "new v 7 8 3")
 }
@@ -348,18 +348,18 @@ func TestOnlyHostedApplicationsThatAreNotOverCountAgainstTheirLimit(t *testing.T
 	n.host("a")
 	another := hostedApp("b")
 	another.MaxApps = 1
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "a"})
-	wantCode(t, n.do(NumberHostApp, another).Code, CodeQueueFull)
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "a"})
+	wantCode(t, n.do(fsmpb.NumberHostApp, another).Code, CodeQueueFull)
 	n.appEvent("a", FrameworkTearDown, "")
-	wantCode(t, n.do(NumberHostApp, another).Code, CodeOK)
+	wantCode(t, n.do(fsmpb.NumberHostApp, another).Code, CodeOK)
 }
 
 func TestAForcedStopKeepsTheTimeAndTheReasonOfTheFirst(t *testing.T) {
 	n := newNode(t)
 	n.app("app", 1)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app", Reason: "done"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app", Reason: "done"})
 	n.now += 5
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app", Reason: "stuck", Force: true})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app", Reason: "stuck", Force: true})
 	a := n.hostedAs("app")
 	assert.Equal(t, "reason", a.StopReason, "done; stuck")
 	assert.Equal(t, "stopped", a.StoppedMs, startMs)

@@ -75,15 +75,16 @@ func BenchmarkApply(b *testing.B) {
 			number Number
 			body   func(i int) proto.Message
 		}{
-			"submit": {NumberSubmitDriver, func(int) proto.Message {
+			"submit": {fsmpb.NumberSubmitDriver, func(int) proto.Message {
 				return &fsmpb.SubmitDriver{IdPrefix: "driver-20261122120000-", Name: "job", MainClass: "org.example.Job", Cores: 1, MemMib: 1024, Spec: spec()}
 			}},
-			"launch": {NumberLaunchDrivers, func(i int) proto.Message {
+			"launch": {fsmpb.NumberLaunchDrivers, func(i int) proto.Message {
 				id := far(waiting, i).ID
 				return &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", AgentHost: "h", FrameworkId: "fw-" + id}}}
 			}},
-			"status": {NumberRecordStatuses, func(i int) proto.Message {
-				return &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: far(active, i).ID, State: int32(TaskRunning), AgentId: "a", Uuid: []byte(fmt.Sprintf("%016d", i))}}}
+			"status": {fsmpb.NumberRecordStatuses, func(i int) proto.Message {
+				return &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: far(active, i).ID, State: int32(fsmpb.TaskRunning),
+					AgentId: "a", Uuid: []byte(fmt.Sprintf("%016d", i))}}}
 			}},
 		} {
 			b.Run(fmt.Sprintf("%s/%d", name, size), func(b *testing.B) { replay(b, n, one.number, one.body) })
@@ -108,8 +109,8 @@ func BenchmarkResetFramework(b *testing.B) {
 	for _, active := range []int{200, 2_000, 20_000} {
 		b.Run(fmt.Sprint(active), func(b *testing.B) {
 			n := populated(b, 2*active)
-			n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkRemove, FrameworkId: "fw"})
-			entry, err := Encode(NumberFrameworkEvent, n.stamp(), &fsmpb.FrameworkEvent{Event: FrameworkReset})
+			n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkRemove, FrameworkId: "fw"})
+			entry, err := Encode(fsmpb.NumberFrameworkEvent, n.stamp(), &fsmpb.FrameworkEvent{Event: FrameworkReset})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -155,7 +156,7 @@ func BenchmarkMemoryOfADriver(b *testing.B) {
 				for range count {
 					id := n.submit(func(c *fsmpb.SubmitDriver) { c.Spec = spec() })
 					if run {
-						n.status(n.launch(id), TaskFinished)
+						n.status(n.launch(id), fsmpb.TaskFinished)
 					}
 				}
 				n.s.feed.restart(n.s.scalars.nextChange) // exclude the feed, which has its own limit
@@ -181,10 +182,10 @@ func BenchmarkLife(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		id := fmt.Sprint("life-", i)
-		apply(NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Cores: 1, MemMib: 1024, Spec: submission})
-		apply(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a"}}})
-		for _, state := range []TaskState{TaskRunning, TaskFinished} {
-			apply(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: id, State: int32(state), AgentId: "a"}}})
+		apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Cores: 1, MemMib: 1024, Spec: submission})
+		apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a"}}})
+		for _, state := range []TaskState{fsmpb.TaskRunning, fsmpb.TaskFinished} {
+			apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: id, State: int32(state), AgentId: "a"}}})
 		}
 		if d, _ := n.s.Driver(id); d.State != DriverFinished {
 			b.Fatalf("%s is %s, want it finished", id, d.State)

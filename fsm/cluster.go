@@ -48,8 +48,8 @@ func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 
 // retryStates is the mask of the task states allowed in Policy.RetryOn: those that end a
 // task without success.
-const retryStates uint32 = 1<<TaskFailed | 1<<TaskKilled | 1<<TaskLost | 1<<TaskError | 1<<TaskDropped |
-	1<<TaskUnreachable | 1<<TaskGone | 1<<TaskGoneByOperator | 1<<TaskUnknown
+const retryStates uint32 = 1<<fsmpb.TaskFailed | 1<<fsmpb.TaskKilled | 1<<fsmpb.TaskLost | 1<<fsmpb.TaskError | 1<<fsmpb.TaskDropped |
+	1<<fsmpb.TaskUnreachable | 1<<fsmpb.TaskGone | 1<<fsmpb.TaskGoneByOperator | 1<<fsmpb.TaskUnknown
 
 // validatePolicy returns what is wrong with a policy, or "" if it is valid.
 func validatePolicy(p *Policy) string {

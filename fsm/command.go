@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -22,68 +21,8 @@ import (
 // a backup. From set 6 on, nodes remember the requests of all known drivers.
 const CommandVersion = 13
 
-// Number identifies a type of command in the log. Numbers are never reused.
-type Number uint32
-
-// The numbers in the log. 64 to 127 are reserved for the backends.
-const (
-	NumberSubmitDriver   Number = 1
-	NumberKillDriver     Number = 2
-	NumberLaunchDrivers  Number = 3
-	NumberRejectDriver   Number = 4
-	NumberRecordStatuses Number = 5
-	NumberSetPolicy      Number = 6
-	NumberFrameworkEvent Number = 7
-	NumberUpsertNode     Number = 8
-	NumberRemoveNode     Number = 9
-	NumberImportDriver   Number = 10
-	NumberImportDrivers  Number = 11
-	NumberRecordFailure  Number = 12
-	NumberCreateToken    Number = 13
-	NumberRevokeToken    Number = 14
-	NumberRecordEvent    Number = 15
-
-	NumberSetSchedule     Number = 16
-	NumberPauseSchedule   Number = 17
-	NumberDeleteSchedule  Number = 18
-	NumberAdvanceSchedule Number = 19
-	NumberRunSchedule     Number = 20
-	NumberSetQuota        Number = 21
-	NumberExpireDrivers   Number = 22
-	NumberCancelBackfill  Number = 23
-	NumberGiveSchedule    Number = 24
-	NumberConfirmLaunches Number = 25
-	NumberSetRetired      Number = 26
-	NumberSetOwner        Number = 27
-
-	NumberAddFile     Number = 30
-	NumberUpdateFiles Number = 31
-	NumberPruneFiles  Number = 32
-
-	NumberMarkTokens Number = 35
-
-	NumberSetWebhook           Number = 45
-	NumberUpdateWebhook        Number = 46
-	NumberChangeAgentExclusion Number = 54
-	NumberPauseAgent           Number = 55
-
-	NumberRegisterApp            Number = 64
-	NumberAppFrameworkEvent      Number = 65
-	NumberSetTotals              Number = 66
-	NumberLaunchExecutors        Number = 67
-	NumberRecordExecutorStatuses Number = 68
-	NumberKillExecutors          Number = 69
-	NumberExcludeHost            Number = 70
-	NumberStopApp                Number = 71
-	NumberHostApp                Number = 72
-	NumberKeepApp                Number = 73
-	NumberExpireApp              Number = 74
-	NumberAnnounceMaintenance    Number = 76
-	NumberEnforceGuarantees      Number = 77
-
-	NumberLaunchTasks      Number = 80
-	NumberEndAgentExecutor Number = 81
-)
+// Number identifies a type of command in the log.
+type Number = fsmpb.Number
 
 // command is a row in the table of commands.
 type command struct {
@@ -126,74 +65,74 @@ func handlerOf[M any, P interface {
 
 // commands is the table of all commands. Every node refuses unknown numbers in the same way.
 var commands = map[Number]command{
-	NumberSubmitDriver:   {"submit driver", 1, deduplicated, handlerOf(applySubmitDriver)},
-	NumberKillDriver:     {"kill driver", 1, deduplicated, handlerOf(applyKillDriver)},
-	NumberLaunchDrivers:  {"launch drivers", 1, idempotent, handlerOf(applyLaunchDrivers)},
-	NumberRejectDriver:   {"reject driver", 1, idempotent, handlerOf(applyRejectDriver)},
-	NumberRecordStatuses: {"record statuses", 1, idempotent, handlerOf(applyRecordStatuses)},
-	NumberSetPolicy:      {"set policy", 1, idempotent, handlerOf(applySetPolicy)},
-	NumberFrameworkEvent: {"framework event", 1, idempotent, handlerOf(applyFrameworkEvent)},
-	NumberUpsertNode:     {"upsert node", 1, idempotent, handlerOf(applyUpsertNode)},
-	NumberRemoveNode:     {"remove node", 1, idempotent, handlerOf(applyRemoveNode)},
-	NumberImportDriver:   {"import driver", 1, idempotent, handlerOf(applyImportDriver)},
-	NumberImportDrivers:  {"import drivers", 2, idempotent, handlerOf(applyImportDrivers)},
-	NumberRecordFailure:  {"record failure", 3, idempotent, handlerOf(applyRecordFailure)},
-	NumberCreateToken:    {"create token", 4, deduplicated, handlerOf(applyCreateToken)},
-	NumberRevokeToken:    {"revoke token", 4, deduplicated, handlerOf(applyRevokeToken)},
-	NumberRecordEvent:    {"record event", 4, deduplicated, handlerOf(applyRecordEvent)},
+	fsmpb.NumberSubmitDriver:   {"submit driver", 1, deduplicated, handlerOf(applySubmitDriver)},
+	fsmpb.NumberKillDriver:     {"kill driver", 1, deduplicated, handlerOf(applyKillDriver)},
+	fsmpb.NumberLaunchDrivers:  {"launch drivers", 1, idempotent, handlerOf(applyLaunchDrivers)},
+	fsmpb.NumberRejectDriver:   {"reject driver", 1, idempotent, handlerOf(applyRejectDriver)},
+	fsmpb.NumberRecordStatuses: {"record statuses", 1, idempotent, handlerOf(applyRecordStatuses)},
+	fsmpb.NumberSetPolicy:      {"set policy", 1, idempotent, handlerOf(applySetPolicy)},
+	fsmpb.NumberFrameworkEvent: {"framework event", 1, idempotent, handlerOf(applyFrameworkEvent)},
+	fsmpb.NumberUpsertNode:     {"upsert node", 1, idempotent, handlerOf(applyUpsertNode)},
+	fsmpb.NumberRemoveNode:     {"remove node", 1, idempotent, handlerOf(applyRemoveNode)},
+	fsmpb.NumberImportDriver:   {"import driver", 1, idempotent, handlerOf(applyImportDriver)},
+	fsmpb.NumberImportDrivers:  {"import drivers", 2, idempotent, handlerOf(applyImportDrivers)},
+	fsmpb.NumberRecordFailure:  {"record failure", 3, idempotent, handlerOf(applyRecordFailure)},
+	fsmpb.NumberCreateToken:    {"create token", 4, deduplicated, handlerOf(applyCreateToken)},
+	fsmpb.NumberRevokeToken:    {"revoke token", 4, deduplicated, handlerOf(applyRevokeToken)},
+	fsmpb.NumberRecordEvent:    {"record event", 4, deduplicated, handlerOf(applyRecordEvent)},
 
-	NumberSetSchedule:     {"set schedule", 6, deduplicated, handlerOf(applySetSchedule)},
-	NumberPauseSchedule:   {"pause schedule", 6, deduplicated, handlerOf(applyPauseSchedule)},
-	NumberDeleteSchedule:  {"delete schedule", 6, deduplicated, handlerOf(applyDeleteSchedule)},
-	NumberAdvanceSchedule: {"advance schedule", 6, idempotent, handlerOf(applyAdvanceSchedule)},
-	NumberRunSchedule:     {"run schedule", 6, deduplicated, handlerOf(applyRunSchedule)},
-	NumberCancelBackfill:  {"cancel backfill", 7, deduplicated, handlerOf(applyCancelBackfill)},
-	NumberGiveSchedule:    {"give schedule", 7, deduplicated, handlerOf(applyGiveSchedule)},
-	NumberSetQuota:        {"set quota", 6, deduplicated, handlerOf(applySetQuota)},
-	NumberExpireDrivers:   {"expire drivers", 6, idempotent, handlerOf(applyExpireDrivers)},
-	NumberConfirmLaunches: {"confirm launches", 8, idempotent, handlerOf(applyConfirmLaunches)},
-	NumberSetRetired:      {"set retired", 9, idempotent, handlerOf(applySetRetired)},
-	NumberSetOwner:        {"set owner", 10, idempotent, handlerOf(applySetOwner)},
+	fsmpb.NumberSetSchedule:     {"set schedule", 6, deduplicated, handlerOf(applySetSchedule)},
+	fsmpb.NumberPauseSchedule:   {"pause schedule", 6, deduplicated, handlerOf(applyPauseSchedule)},
+	fsmpb.NumberDeleteSchedule:  {"delete schedule", 6, deduplicated, handlerOf(applyDeleteSchedule)},
+	fsmpb.NumberAdvanceSchedule: {"advance schedule", 6, idempotent, handlerOf(applyAdvanceSchedule)},
+	fsmpb.NumberRunSchedule:     {"run schedule", 6, deduplicated, handlerOf(applyRunSchedule)},
+	fsmpb.NumberCancelBackfill:  {"cancel backfill", 7, deduplicated, handlerOf(applyCancelBackfill)},
+	fsmpb.NumberGiveSchedule:    {"give schedule", 7, deduplicated, handlerOf(applyGiveSchedule)},
+	fsmpb.NumberSetQuota:        {"set quota", 6, deduplicated, handlerOf(applySetQuota)},
+	fsmpb.NumberExpireDrivers:   {"expire drivers", 6, idempotent, handlerOf(applyExpireDrivers)},
+	fsmpb.NumberConfirmLaunches: {"confirm launches", 8, idempotent, handlerOf(applyConfirmLaunches)},
+	fsmpb.NumberSetRetired:      {"set retired", 9, idempotent, handlerOf(applySetRetired)},
+	fsmpb.NumberSetOwner:        {"set owner", 10, idempotent, handlerOf(applySetOwner)},
 
-	NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
-	NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},
-	NumberPruneFiles:  {"prune files", 10, deduplicated, handlerOf(applyPruneFiles)},
+	fsmpb.NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
+	fsmpb.NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},
+	fsmpb.NumberPruneFiles:  {"prune files", 10, deduplicated, handlerOf(applyPruneFiles)},
 
-	NumberMarkTokens: {"mark tokens", 8, idempotent, handlerOf(applyMarkTokens)},
+	fsmpb.NumberMarkTokens: {"mark tokens", 8, idempotent, handlerOf(applyMarkTokens)},
 
-	NumberSetWebhook:           {"set webhook", 13, deduplicated, handlerOf(applySetWebhook)},
-	NumberUpdateWebhook:        {"update webhook", 13, idempotent, handlerOf(applyUpdateWebhook)},
-	NumberChangeAgentExclusion: {"change agent exclusion", 13, idempotent, handlerOf(applyChangeAgentExclusion)},
-	NumberPauseAgent:           {"pause agent", 13, deduplicated, handlerOf(applyPauseAgent)},
+	fsmpb.NumberSetWebhook:           {"set webhook", 13, deduplicated, handlerOf(applySetWebhook)},
+	fsmpb.NumberUpdateWebhook:        {"update webhook", 13, idempotent, handlerOf(applyUpdateWebhook)},
+	fsmpb.NumberChangeAgentExclusion: {"change agent exclusion", 13, idempotent, handlerOf(applyChangeAgentExclusion)},
+	fsmpb.NumberPauseAgent:           {"pause agent", 13, deduplicated, handlerOf(applyPauseAgent)},
 
-	NumberRegisterApp:            {"register app", 1, deduplicated, handlerOf(applyRegisterApp)},
-	NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, handlerOf(applyAppFrameworkEvent)},
-	NumberSetTotals:              {"set totals", 1, deduplicated, handlerOf(applySetTotals)},
-	NumberLaunchExecutors:        {"launch executors", 1, idempotent, handlerOf(applyLaunchExecutors)},
-	NumberRecordExecutorStatuses: {"record executor statuses", 1, idempotent, handlerOf(applyRecordExecutorStatuses)},
-	NumberKillExecutors:          {"kill executors", 1, deduplicated, handlerOf(applyKillExecutors)},
-	NumberExcludeHost:            {"exclude host", 1, deduplicated, handlerOf(applyExcludeHost)},
-	NumberStopApp:                {"stop app", 1, deduplicated, handlerOf(applyStopApp)},
-	NumberHostApp:                {"host app", 2, deduplicated, handlerOf(applyHostApp)},
-	NumberKeepApp:                {"keep app", 2, idempotent, handlerOf(applyKeepApp)},
-	NumberExpireApp:              {"expire app", 2, idempotent, handlerOf(applyExpireApp)},
-	NumberAnnounceMaintenance:    {"announce maintenance", 4, idempotent, handlerOf(applyAnnounceMaintenance)},
-	NumberEnforceGuarantees:      {"enforce guarantees", 8, idempotent, handlerOf(applyEnforceGuarantees)},
+	fsmpb.NumberRegisterApp:            {"register app", 1, deduplicated, handlerOf(applyRegisterApp)},
+	fsmpb.NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, handlerOf(applyAppFrameworkEvent)},
+	fsmpb.NumberSetTotals:              {"set totals", 1, deduplicated, handlerOf(applySetTotals)},
+	fsmpb.NumberLaunchExecutors:        {"launch executors", 1, idempotent, handlerOf(applyLaunchExecutors)},
+	fsmpb.NumberRecordExecutorStatuses: {"record executor statuses", 1, idempotent, handlerOf(applyRecordExecutorStatuses)},
+	fsmpb.NumberKillExecutors:          {"kill executors", 1, deduplicated, handlerOf(applyKillExecutors)},
+	fsmpb.NumberExcludeHost:            {"exclude host", 1, deduplicated, handlerOf(applyExcludeHost)},
+	fsmpb.NumberStopApp:                {"stop app", 1, deduplicated, handlerOf(applyStopApp)},
+	fsmpb.NumberHostApp:                {"host app", 2, deduplicated, handlerOf(applyHostApp)},
+	fsmpb.NumberKeepApp:                {"keep app", 2, idempotent, handlerOf(applyKeepApp)},
+	fsmpb.NumberExpireApp:              {"expire app", 2, idempotent, handlerOf(applyExpireApp)},
+	fsmpb.NumberAnnounceMaintenance:    {"announce maintenance", 4, idempotent, handlerOf(applyAnnounceMaintenance)},
+	fsmpb.NumberEnforceGuarantees:      {"enforce guarantees", 8, idempotent, handlerOf(applyEnforceGuarantees)},
 
-	NumberLaunchTasks:      {"launch tasks", 2, idempotent, handlerOf(applyLaunchTasks)},
-	NumberEndAgentExecutor: {"end agent executor", 2, idempotent, handlerOf(applyEndAgentExecutor)},
+	fsmpb.NumberLaunchTasks:      {"launch tasks", 2, idempotent, handlerOf(applyLaunchTasks)},
+	fsmpb.NumberEndAgentExecutor: {"end agent executor", 2, idempotent, handlerOf(applyEndAgentExecutor)},
 }
 
-// Name returns the command's name, for logs and metrics.
-func (n Number) Name() string {
+// CommandName returns a command's name, for logs and metrics.
+func CommandName(n Number) string {
 	if c, known := commands[n]; known {
 		return c.name
 	}
 	return fmt.Sprintf("unknown command %d", uint32(n))
 }
 
-// Since returns the command set that introduced the command, or 0 if it is unknown.
-func (n Number) Since() uint32 { return commands[n].since }
+// CommandSince returns the command set that introduced a command, or 0 if it is unknown.
+func CommandSince(n Number) uint32 { return commands[n].since }
 
 // RequestID identifies a request: repeating it returns the first outcome. The zero value is refused.
 type RequestID [16]byte
@@ -231,14 +170,14 @@ func Encode(n Number, s Stamp, body proto.Message) ([]byte, error) {
 	if s.Answer != nil {
 		answer, err := proto.Marshal(s.Answer)
 		if err != nil {
-			return nil, fmt.Errorf("encode %s: %w", n.Name(), err)
+			return nil, fmt.Errorf("encode %s: %w", CommandName(n), err)
 		}
 		b = protowire.AppendBytes(protowire.AppendTag(b, 9, protowire.BytesType), answer)
 	}
 	b = protowire.AppendVarint(protowire.AppendTag(b, 5, protowire.BytesType), uint64(size))
 	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, body)
 	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", n.Name(), err)
+		return nil, fmt.Errorf("encode %s: %w", CommandName(n), err)
 	}
 	return b, nil
 }
@@ -277,15 +216,6 @@ func CheckCommand(data []byte) error {
 		return fmt.Errorf("fsm: command %d is of a later release", number)
 	}
 	return nil
-}
-
-// DecodeResult decodes the result of Apply.
-func DecodeResult(data []byte) (*fsmpb.Result, error) {
-	r := new(fsmpb.Result)
-	if err := proto.Unmarshal(data, r); err != nil {
-		return nil, fmt.Errorf("decode result: %w", err)
-	}
-	return r, nil
 }
 
 // Code is the outcome of a command. Codes are stored with request ids and so are
@@ -379,21 +309,12 @@ const (
 	maxDriverID = 200      // bytes; Mesos accepts task ids of 255 bytes, and -retry-N needs some of them
 )
 
-// MaxTimeMs is the latest time that the state accepts, the end of the year 9999.
-const MaxTimeMs = 253402300799999
-
 // validTime reports whether ms lies between 1970 and the year 9999, so that sums
 // of times can't overflow and every format can print them.
-func validTime(ms int64) bool { return ms >= 0 && ms <= MaxTimeMs }
+func validTime(ms int64) bool { return ms >= 0 && ms <= fsmpb.MaxTimeMs }
 
-// Clip makes external text safe for the state: valid UTF-8, as the encoding
-// requires, and at most limit bytes long.
-func Clip(s string, limit int) string {
-	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
-}
-
-// clip is Clip with the limit for messages and reasons.
-func clip(s string) string { return Clip(s, maxText) }
+// clip is fsmpb.Clip with the limit for messages and reasons.
+func clip(s string) string { return fsmpb.Clip(s, maxText) }
 
 // finite reports whether f is neither NaN nor infinite. NaN in particular would break the order of the trees.
 func finite(f float64) bool { return !math.IsNaN(f) && !math.IsInf(f, 0) }

@@ -70,7 +70,7 @@ func (t *txn) cachedResponse(c *fsmpb.Command) *fsmpb.Result {
 		r.FirstTimeMs = prev.timeMs
 		r.FirstAnswer = t.records.answer(c.Answer.GetId())
 	}
-	if prev.number == NumberHostApp {
+	if prev.number == fsmpb.NumberHostApp {
 		r.AppId = prev.subject
 	} else {
 		r.DriverId = prev.subject
@@ -93,13 +93,13 @@ func (s *State) findRequest(id RequestID) *request {
 		return nil
 	}
 	if d, found := s.records.bySeq.Get(seq); found && seq != originOfApp {
-		q := d.Origin.request(NumberSubmitDriver, d.ID)
+		q := d.Origin.request(fsmpb.NumberSubmitDriver, d.ID)
 		q.timeMs = d.SubmittedMs
 		return q
 	}
 	for _, a := range s.records.apps.Scan {
 		if a.Origin.RequestID == id {
-			return a.Origin.request(NumberHostApp, a.ID)
+			return a.Origin.request(fsmpb.NumberHostApp, a.ID)
 		}
 	}
 	return nil
@@ -126,7 +126,7 @@ func (o Origin) request(n Number, subject string) *request {
 
 // cacheResponse caches the response r if c is a command that must not be executed twice.
 func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
-	if n := Number(c.Number); !commands[n].deduplicated || (n == NumberSetQuota && t.set < commandset.QuotaRequestsSince) {
+	if n := Number(c.Number); !commands[n].deduplicated || (n == fsmpb.NumberSetQuota && t.set < commandset.QuotaRequestsSince) {
 		return
 	}
 	if Code(r.Code) == CodeNotReady || Code(r.Code) == CodeQueueFull || Code(r.Code) == CodeForbidden {
@@ -139,7 +139,7 @@ func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
 	if t.set >= commandset.AnswersSince {
 		q.timeMs = c.TimeMs
 	}
-	if q.number == NumberHostApp {
+	if q.number == fsmpb.NumberHostApp {
 		q.subject = r.AppId
 	}
 	if t.set >= commandset.OriginsSince && len(q.subject)+len(q.message) > maxText {
@@ -204,11 +204,11 @@ func (t *txn) upgradeRequest(q *request) {
 	d, isDriver := t.records.driver(q.subject)
 	a, isApp := t.records.apps.Get(q.subject)
 	switch {
-	case q.code == CodeOK && q.number == NumberSubmitDriver && isDriver:
+	case q.code == CodeOK && q.number == fsmpb.NumberSubmitDriver && isDriver:
 		next := *d
 		next.Origin = origin
 		t.updateSilently(d, &next)
-	case q.code == CodeOK && q.number == NumberHostApp && isApp:
+	case q.code == CodeOK && q.number == fsmpb.NumberHostApp && isApp:
 		next := *a
 		next.Origin = origin
 		t.records.apps.Set(a.ID, &next)
@@ -289,13 +289,14 @@ func (s *State) MayGrow(data []byte) bool {
 		return false // Apply refuses it
 	}
 	switch Number(c.Number) {
-	case NumberSubmitDriver, NumberImportDriver, NumberImportDrivers, NumberSetSchedule, NumberRunSchedule, NumberAddFile:
-	case NumberRegisterApp:
+	case fsmpb.NumberSubmitDriver, fsmpb.NumberImportDriver, fsmpb.NumberImportDrivers,
+		fsmpb.NumberSetSchedule, fsmpb.NumberRunSchedule, fsmpb.NumberAddFile:
+	case fsmpb.NumberRegisterApp:
 		var app fsmpb.RegisterApp
 		if unmarshalOptions.Unmarshal(c.Body, &app) != nil || s.isAccepted(&app) {
 			return false
 		}
-	case NumberHostApp:
+	case fsmpb.NumberHostApp:
 		var host fsmpb.HostApp
 		if unmarshalOptions.Unmarshal(c.Body, &host) != nil || s.isAccepted(host.App) {
 			return false

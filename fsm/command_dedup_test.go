@@ -19,11 +19,11 @@ func TestARepeatedRequestGetsTheFirstOutcome(t *testing.T) {
 		body   proto.Message
 		want   Code
 	}{
-		{"submission", NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"}, CodeOK},
-		{"refused submission", NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "a b"}, CodeMalformed},
-		{"kill of a queued driver", NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-0001"}, CodeKilledQueued},
-		{"kill of an executor", NumberKillExecutors, &fsmpb.KillExecutors{AppId: "app", TaskIds: []string{"0"}}, CodeOK},
-		{"kill of nobody", NumberKillDriver, &fsmpb.KillDriver{DriverId: "nobody"}, CodeNotFound},
+		{"submission", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"}, CodeOK},
+		{"refused submission", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "a b"}, CodeMalformed},
+		{"kill of a queued driver", fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-0001"}, CodeKilledQueued},
+		{"kill of an executor", fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "app", TaskIds: []string{"0"}}, CodeOK},
+		{"kill of nobody", fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "nobody"}, CodeNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := subscribed(t)
@@ -54,14 +54,14 @@ func TestARequestIDCannotBeReusedForAnotherRequest(t *testing.T) {
 	s := n.stamp()
 	s.Fingerprint = 7
 	submit, kill := &fsmpb.SubmitDriver{IdPrefix: "d-"}, &fsmpb.KillDriver{DriverId: "d-0001"}
-	wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeOK)
+	wantCode(t, n.stamped(fsmpb.NumberSubmitDriver, s, submit).Code, CodeOK)
 	n.wantUnchanged(func() {
-		wantCode(t, n.stamped(NumberKillDriver, s, kill).Code, CodeRequestMismatch)
-		wantCode(t, n.stamped(NumberLaunchDrivers, s, &fsmpb.LaunchDrivers{}).Code, CodeRequestMismatch)
+		wantCode(t, n.stamped(fsmpb.NumberKillDriver, s, kill).Code, CodeRequestMismatch)
+		wantCode(t, n.stamped(fsmpb.NumberLaunchDrivers, s, &fsmpb.LaunchDrivers{}).Code, CodeRequestMismatch)
 		s.Fingerprint = 8
-		wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeRequestMismatch)
+		wantCode(t, n.stamped(fsmpb.NumberSubmitDriver, s, submit).Code, CodeRequestMismatch)
 		s.Fingerprint = 0 // unchecked
-		if r := n.stamped(NumberSubmitDriver, s, submit); !r.RepeatedRequest || r.DriverId != "d-0001" {
+		if r := n.stamped(fsmpb.NumberSubmitDriver, s, submit); !r.RepeatedRequest || r.DriverId != "d-0001" {
 			t.Errorf("got %v, want a repeated request for d-0001", r)
 		}
 	})
@@ -71,15 +71,15 @@ func TestATemporarilyRefusedRequestCanBeRetried(t *testing.T) {
 	n := newNode(t)
 	s := Stamp{RequestID: RequestID{1}, TimeMs: startMs, Fingerprint: 1}
 	submit := &fsmpb.SubmitDriver{IdPrefix: "d-"}
-	wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeNotReady)
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
+	wantCode(t, n.stamped(fsmpb.NumberSubmitDriver, s, submit).Code, CodeNotReady)
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
 	n.policy(func(p *Policy) { p.MaxDrivers = 0 })
-	wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeQueueFull)
+	wantCode(t, n.stamped(fsmpb.NumberSubmitDriver, s, submit).Code, CodeQueueFull)
 	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
-	if r := n.stamped(NumberSubmitDriver, s, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
+	if r := n.stamped(fsmpb.NumberSubmitDriver, s, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
 		t.Fatalf("got %v, want CodeOK for a new request", r)
 	}
-	if r := n.stamped(NumberSubmitDriver, s, submit); Code(r.Code) != CodeOK || !r.RepeatedRequest { // although the queue is full
+	if r := n.stamped(fsmpb.NumberSubmitDriver, s, submit); Code(r.Code) != CodeOK || !r.RepeatedRequest { // although the queue is full
 		t.Errorf("got %v, want CodeOK for a repeated request", r)
 	}
 }
@@ -87,7 +87,7 @@ func TestATemporarilyRefusedRequestCanBeRetried(t *testing.T) {
 func TestOnlyAnApplicationThatIsNewWorkMayGrowTheState(t *testing.T) {
 	n := subscribed(t)
 	driver := n.submit(nil)
-	n.status(n.launch(driver), TaskRunning)
+	n.status(n.launch(driver), fsmpb.TaskRunning)
 	ofDriver := hostedApp("")
 	ofDriver.App.FrameworkId = n.driver(driver).Current().FrameworkID
 	n.host("hosted")
@@ -97,12 +97,12 @@ func TestOnlyAnApplicationThatIsNewWorkMayGrowTheState(t *testing.T) {
 		body   proto.Message
 		want   bool
 	}{
-		"in client mode":               {NumberHostApp, hostedApp(""), true},
-		"with a new id":                {NumberHostApp, hostedApp("new"), true},
-		"of a running driver":          {NumberHostApp, ofDriver, false},
-		"whose driver registers again": {NumberHostApp, hostedApp("hosted"), false},
-		"of a new backend":             {NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"}, true},
-		"of a backend that restarts":   {NumberRegisterApp, &fsmpb.RegisterApp{AppId: "library"}, false},
+		"in client mode":               {fsmpb.NumberHostApp, hostedApp(""), true},
+		"with a new id":                {fsmpb.NumberHostApp, hostedApp("new"), true},
+		"of a running driver":          {fsmpb.NumberHostApp, ofDriver, false},
+		"whose driver registers again": {fsmpb.NumberHostApp, hostedApp("hosted"), false},
+		"of a new backend":             {fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"}, true},
+		"of a backend that restarts":   {fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "library"}, false},
 	} {
 		assert.Equal(t, "MayGrow of an application "+name, n.s.MayGrow(assert.Must(Encode(c.number, n.stamp(), c.body))), c.want)
 	}
@@ -112,9 +112,9 @@ func TestOnlyClientRequestsEnterTheDeduplicationWindow(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil) // the driver remembers it
 	n.launch(id)
-	n.status(id, TaskFinished)
-	n.do(NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id})
-	n.do(NumberRemoveNode, &fsmpb.RemoveNode{Id: "n"})
+	n.status(id, fsmpb.TaskFinished)
+	n.do(fsmpb.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id})
+	n.do(fsmpb.NumberRemoveNode, &fsmpb.RemoveNode{Id: "n"})
 	n.policy(func(p *Policy) { p.MaxDrivers = 9 })
 	n.kill(strings.Repeat("x", maxText+1)) // would take much space
 	n.kill("nobody")
@@ -175,35 +175,36 @@ func TestARequestIsRememberedWhileItsDriverOrApplicationExists(t *testing.T) {
 			n.policy(func(p *Policy) { p.DedupWindow, p.RetainedDrivers, p.MaxDrivers = 6, 3, 1000 })
 			s := n.stamp()
 			s.Fingerprint = 7
-			first := n.stamped(NumberSubmitDriver, s, submit)
+			first := n.stamped(fsmpb.NumberSubmitDriver, s, submit)
 			ofApp := n.stamp()
 			ofApp.Fingerprint = 8
-			app := n.stamped(NumberHostApp, ofApp, hostedApp(""))
+			app := n.stamped(fsmpb.NumberHostApp, ofApp, hostedApp(""))
 			n.set = CommandVersion
 			n.overflowWindow()
-			if !n.deduplicates(NumberSubmitDriver, s, submit, first) {
+			if !n.deduplicates(fsmpb.NumberSubmitDriver, s, submit, first) {
 				t.Fatal("the repeated submission started another driver")
 			}
-			if !n.deduplicates(NumberHostApp, ofApp, hostedApp(""), app) {
+			if !n.deduplicates(fsmpb.NumberHostApp, ofApp, hostedApp(""), app) {
 				t.Fatal("the repeated registration started another application")
 			}
-			n.status(n.launch(first.DriverId), TaskFinished)
+			n.status(n.launch(first.DriverId), fsmpb.TaskFinished)
 			n.finish(10)
 			if _, found := n.s.Driver(first.DriverId); found {
 				t.Fatal("the driver is still known, want it evicted")
 			}
 			n.overflowWindow()
-			if !n.deduplicates(NumberSubmitDriver, s, submit, first) {
+			if !n.deduplicates(fsmpb.NumberSubmitDriver, s, submit, first) {
 				t.Fatal("the repeated submission started a driver that had finished")
 			}
 			withKeys := func(count int) {
 				for i := range count {
 					k := n.stamp()
 					k.Fingerprint = uint64(i + 1)
-					n.stamped(NumberKillDriver, k, &fsmpb.KillDriver{DriverId: "nobody"})
+					n.stamped(fsmpb.NumberKillDriver, k, &fsmpb.KillDriver{DriverId: "nobody"})
 				}
 			}
-			if withKeys(2 * 6); !n.deduplicates(NumberSubmitDriver, s, submit, first) {
+			withKeys(2 * 6)
+			if !n.deduplicates(fsmpb.NumberSubmitDriver, s, submit, first) {
 				t.Fatal("the repeated submission started a driver that had finished on the same day")
 			}
 			if day == "next" {
@@ -212,7 +213,7 @@ func TestARequestIsRememberedWhileItsDriverOrApplicationExists(t *testing.T) {
 			} else {
 				withKeys(2 * 6)
 			}
-			if n.deduplicates(NumberSubmitDriver, s, submit, first) {
+			if n.deduplicates(fsmpb.NumberSubmitDriver, s, submit, first) {
 				t.Error("the request is still remembered, want it evicted from the window")
 			}
 		})
@@ -225,9 +226,9 @@ func TestAKillWithAKeyIsRememberedApartFromOtherRequests(t *testing.T) {
 	kill := &fsmpb.KillDriver{DriverId: n.submit(nil)}
 	s := n.stamp()
 	s.Fingerprint = 1
-	first := n.stamped(NumberKillDriver, s, kill)
+	first := n.stamped(fsmpb.NumberKillDriver, s, kill)
 	n.overflowWindow()
-	if !n.deduplicates(NumberKillDriver, s, kill, first) {
+	if !n.deduplicates(fsmpb.NumberKillDriver, s, kill, first) {
 		t.Errorf("the repeated kill has another outcome, want {%v}", first)
 	}
 }
@@ -240,23 +241,23 @@ func TestARequestIsFoundUnderItsFormerID(t *testing.T) {
 		n.set = 3
 		n.policy(func(p *Policy) { p.DedupWindow, p.MaxDrivers = 5, 1000 })
 		s := Stamp{RequestID: RequestID{1}, TimeMs: startMs, Fingerprint: 7}
-		first := n.stamped(NumberSubmitDriver, s, submit)
+		first := n.stamped(fsmpb.NumberSubmitDriver, s, submit)
 		n.set = CommandVersion
 		if busy {
 			n.overflowWindow()
 		}
 		own := Stamp{RequestID: RequestID{2}, FormerID: RequestID{1}, TimeMs: startMs, Fingerprint: 7}
-		if !n.deduplicates(NumberSubmitDriver, own, submit, first) {
+		if !n.deduplicates(fsmpb.NumberSubmitDriver, own, submit, first) {
 			t.Error("the repeated submission started another driver")
 		}
 		own.Fingerprint = 8
-		if r := n.stamped(NumberSubmitDriver, own, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
+		if r := n.stamped(fsmpb.NumberSubmitDriver, own, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
 			t.Errorf("another request with the same key: %v, want CodeOK for a new request", r)
 		}
 		anonymous := Stamp{RequestID: RequestID{3}, TimeMs: startMs, Fingerprint: 7}
-		n.stamped(NumberSubmitDriver, anonymous, submit)
+		n.stamped(fsmpb.NumberSubmitDriver, anonymous, submit)
 		own = Stamp{RequestID: RequestID{4}, FormerID: RequestID{3}, TimeMs: startMs, Fingerprint: 7}
-		if r := n.stamped(NumberSubmitDriver, own, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
+		if r := n.stamped(fsmpb.NumberSubmitDriver, own, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
 			t.Errorf("the key of an anonymous request in the current command set: %v, want CodeOK for a new request", r)
 		}
 	}
@@ -298,22 +299,23 @@ func checkRequests(t fataler, s *State, v *View) {
 func TestTheRequestOfAForgottenApplicationDoesNotRegisterItAgain(t *testing.T) {
 	n := subscribed(t)
 	stamp := n.stamp()
-	first := n.stamped(NumberHostApp, stamp, hostedApp(""))
+	first := n.stamped(fsmpb.NumberHostApp, stamp, hostedApp(""))
 	id := first.AppId
 	for range retainedApps {
-		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: id})
-		id = n.ok(NumberHostApp, hostedApp("")).AppId
+		n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id})
+		id = n.ok(fsmpb.NumberHostApp, hostedApp("")).AppId
 	}
 	_, kept := n.s.App(first.AppId)
 	assert.Equal(t, "the application is kept", kept, false)
-	assert.Equal(t, "the request is recognized", n.deduplicates(NumberHostApp, stamp, hostedApp(""), first), true)
+	assert.Equal(t, "the request is recognized", n.deduplicates(fsmpb.NumberHostApp, stamp, hostedApp(""), first), true)
 }
 
 func TestEveryCommandThatBringsNewWorkMayGrowTheState(t *testing.T) {
 	n := subscribed(t)
 	for _, number := range []Number{
-		NumberSubmitDriver, NumberImportDriver, NumberImportDrivers, NumberSetSchedule, NumberRunSchedule, NumberAddFile,
+		fsmpb.NumberSubmitDriver, fsmpb.NumberImportDriver, fsmpb.NumberImportDrivers, fsmpb.NumberSetSchedule, fsmpb.NumberRunSchedule,
+		fsmpb.NumberAddFile,
 	} {
-		assert.Equal(t, "MayGrow of "+number.Name(), n.s.MayGrow(assert.Must(Encode(number, n.stamp(), nil))), true)
+		assert.Equal(t, "MayGrow of "+CommandName(number), n.s.MayGrow(assert.Must(Encode(number, n.stamp(), nil))), true)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -66,7 +67,7 @@ func TestAMalformedEntryIsRefused(t *testing.T) {
 		if number == 0 {
 			continue
 		}
-		t.Run("body of "+number.Name(), func(t *testing.T) {
+		t.Run("body of "+CommandName(number), func(t *testing.T) {
 			n.t = t
 			n.wantUnchanged(func() {
 				entry := encode(&fsmpb.Command{Number: uint32(number), RequestId: id[:], TimeMs: 1, Body: []byte{0xff}})
@@ -81,7 +82,7 @@ func TestAMalformedEntryIsRefused(t *testing.T) {
 		n.wantUnchanged(func() { wantCode(t, n.raw(entry).Code, CodeMalformed) })
 	})
 	t.Run("invalid text is not encoded", func(t *testing.T) {
-		if _, err := Encode(NumberKillDriver, n.stamp(), &fsmpb.KillDriver{DriverId: "\xff"}); err == nil {
+		if _, err := Encode(fsmpb.NumberKillDriver, n.stamp(), &fsmpb.KillDriver{DriverId: "\xff"}); err == nil {
 			t.Error("Encode accepted invalid UTF-8, want an error")
 		}
 	})
@@ -101,7 +102,7 @@ func TestOutcomesHaveNamesAndErrors(t *testing.T) {
 	if Code(99).String() != "code_99" || (&RefusedError{Code: CodeConflict}).Error() != "conflict" {
 		t.Errorf("got the texts %q and %q, want code_99 and conflict", Code(99), &RefusedError{Code: CodeConflict})
 	}
-	if _, err := DecodeResult([]byte{0xff}); err == nil {
+	if _, err := fsmpb.DecodeResult([]byte{0xff}); err == nil {
 		t.Error("garbage is decoded as a result, want an error")
 	}
 }
@@ -148,7 +149,7 @@ func (p padded[K, V]) Len() int { return p.orderedMap.Len() + p.more }
 
 func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 	newFile := func(n *node, id string) Code {
-		return Code(n.do(NumberAddFile, addFile(strings.Repeat(id, 64), "ann", 1)).Code)
+		return Code(n.do(fsmpb.NumberAddFile, addFile(strings.Repeat(id, 64), "ann", 1)).Code)
 	}
 	for name, c := range map[string]struct {
 		leaveRoomForOne func(*node, *trees)
@@ -156,7 +157,7 @@ func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 	}{
 		"hosted applications": {
 			func(_ *node, r *trees) { r.apps = padded[string, *App]{r.apps, maxApps - 1} },
-			func(n *node, id string) Code { return Code(n.do(NumberHostApp, hostedApp(id)).Code) },
+			func(n *node, id string) Code { return Code(n.do(fsmpb.NumberHostApp, hostedApp(id)).Code) },
 		},
 		"quotas": {
 			func(_ *node, r *trees) {
@@ -167,7 +168,7 @@ func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 		"schedules": {
 			func(_ *node, r *trees) { r.schedules = padded[string, *Schedule]{r.schedules, maxSchedules - 1} },
 			func(n *node, id string) Code {
-				return Code(n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule(id, OverlapAllow)}).Code)
+				return Code(n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule(id, schedule.OverlapAllow)}).Code)
 			},
 		},
 		"files of a user": {func(_ *node, r *trees) { r.fileUsage.Set(userUsageKey("ann"), fileUsage{files: maxFilesPerUser - 1}) }, newFile},
@@ -175,7 +176,7 @@ func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 		"exclusions": {
 			func(n *node, _ *trees) { n.host("app").Exclusions = slices.Repeat([]*Exclusion{{}}, maxExclusions-1) },
 			func(n *node, id string) Code {
-				return Code(n.do(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "app", Host: id}).Code)
+				return Code(n.do(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "app", Host: id}).Code)
 			},
 		},
 		"executors in fine-grained mode": {
@@ -195,7 +196,7 @@ func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 func TestFailuresOnFurtherAgentsAreNotRecordedBeyondTheLimit(t *testing.T) {
 	n := subscribed(t)
 	n.host("app").Exclusions = slices.Repeat([]*Exclusion{{}}, maxExclusions)
-	for _, end := range []TaskState{TaskFailed, TaskDropped} {
+	for _, end := range []TaskState{fsmpb.TaskFailed, fsmpb.TaskDropped} {
 		n.execStatus("app", n.executor("app", "a"), end)
 	}
 	assert.Equal(t, "exclusions", len(n.hostedAs("app").Exclusions), maxExclusions)
@@ -203,54 +204,55 @@ func TestFailuresOnFurtherAgentsAreNotRecordedBeyondTheLimit(t *testing.T) {
 
 func TestDriversWithTheirOwnRetentionAreLimited(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapAllow)
+	n.scheduled("s", schedule.OverlapAllow)
 	n.kill(n.advance("s"))
 	n.s.records.kept.all = padded[uint64, *Driver]{n.s.records.kept.all, maxKept - 1}
 	for range 2 {
 		n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.TimeLimits = &TimeLimits{KeepMs: dayMs} }))
 	}
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
 	assert.Equal(t, "finished drivers", n.s.Counts().Finished, maxKept)
 	assert.Equal(t, "real ones among them", n.s.records.bySeq.Len(), 1)
 }
 
 func TestTheUnfinishedRunsOfAScheduleAreLimited(t *testing.T) {
-	times := slices.Repeat([]int64{1}, MaxRuns)
-	for _, reason := range []WaitReason{WaitRequested, WaitDelayed} {
+	times := slices.Repeat([]int64{1}, schedule.MaxRuns)
+	for _, reason := range []WaitReason{fsmpb.WaitRequested, fsmpb.WaitDelayed} {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.MaxDrivers = 0 })
-		n.scheduled("s", OverlapAllow)
+		n.scheduled("s", schedule.OverlapAllow)
 		n.schedule("s").addWaiting(reason, times...)
 		n.advance("s")
-		assert.Equal(t, "pending runs", len(n.schedule("s").PendingMs()), MaxRuns)
+		assert.Equal(t, "pending runs", len(n.schedule("s").PendingMs()), schedule.MaxRuns)
 	}
 	n := subscribed(t)
-	n.scheduled("s", OverlapAllow)
+	n.scheduled("s", schedule.OverlapAllow)
 	run := n.advance("s")
 	n.kill(run)
 	again := n.resubmit(run)
-	n.schedule("s").Runs = slices.Repeat([]string{again}, MaxRuns)
-	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{Repeats: run}).Code, CodeConflict)
+	n.schedule("s").Runs = slices.Repeat([]string{again}, schedule.MaxRuns)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Repeats: run}).Code, CodeConflict)
 }
 
 func TestOversizedValuesStayOutOfTheState(t *testing.T) {
 	n := subscribed(t)
 	n.app("app", 1)
-	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{Spec: make([]byte, maxCommand)}).Code, CodeMalformed)
-	wantCode(t, n.do(NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Hosts: slices.Repeat([]string{"h"}, maxHosts+1)}).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Spec: make([]byte, maxCommand)}).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Hosts: slices.Repeat([]string{"h"}, maxHosts+1)}).Code,
+		CodeMalformed)
 	wantCode(t, n.tryExecutor("app", 1, -1).Code, CodeMalformed)
 	left := leaveOut("fw", "d")
 	left.LeftOut.Entries[0].Digest = strings.Repeat("x", maxImportDigest+1)
-	wantCode(t, n.do(NumberImportDrivers, left).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberImportDrivers, left).Code, CodeMalformed)
 
-	n.execStatus("app", n.executor("app", "a"), TaskRunning, func(st *Status) { st.Message = strings.Repeat("x", 2*maxText) })
+	n.execStatus("app", n.executor("app", "a"), fsmpb.TaskRunning, func(st *Status) { st.Message = strings.Repeat("x", 2*maxText) })
 	assert.Equal(t, "length of a message", len(n.wantExecutor("app", "0", ExecutorRunning).Last.Message), maxText)
 
 	n.task(n.tasksApp("fine"), "a", 0)
 	ports := make([]uint32, commandset.MaxTaskPorts+1)
 	for _, l := range []*fsmpb.ExecutorLaunch{{MemMib: maxTaskMemMiB + 1}, {Gpus: Unlimited + 1}, {Ports: ports}} {
 		l.Number, l.AgentId = 1, "a"
-		r := n.ok(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "fine", Launches: []*fsmpb.ExecutorLaunch{l}})
+		r := n.ok(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "fine", Launches: []*fsmpb.ExecutorLaunch{l}})
 		wantCode(t, r.Launches[0].Code, CodeMalformed)
 	}
 }

@@ -1,9 +1,17 @@
-// Package fsm contains the lifecycles of drivers, executors and frameworks, and the replicated
-// state that follows them. For lifecycles of your own, use package [lifecycle].
+// Package fsm contains the lifecycles of drivers, executors and frameworks, and the replicated state that follows them.
+// Use it to read what a dispatcher or a backend has recorded: [State.View] returns the records at one moment, and a
+// [Feed] lists their changes. To give a backend a state, create one with [New], and replicate it with package
+// fsm/replica. For lifecycles of your own, use package [lifecycle].
 //
-// A driver goes QUEUED → LAUNCHING → RUNNING → one of FINISHED, FAILED, KILLED, LOST and ERROR.
-// The lifecycles are transition tables; docs/reference/lifecycles.md is generated from them. An event
-// that is not valid in the current state is refused with a result. It never causes a panic.
+// # Lifecycles
+//
+// [Lifecycles] returns the three transition tables, which docs/reference/lifecycles.md shows as diagrams:
+//
+//   - "driver": a [Driver] goes QUEUED → LAUNCHING → RUNNING → one of FINISHED, FAILED, KILLED, LOST and ERROR.
+//   - "executor": an [Executor] is one Mesos task of an application, from its launch to its end.
+//   - "framework": the registration of the dispatcher, or of an application, with Mesos.
+//
+// An event that is not valid in the current state is refused with a result. It never causes a panic.
 //
 // # Commands
 //
@@ -24,7 +32,6 @@
 //
 // # Scope
 //
-// This package does not talk to Mesos, does not decide what to launch, and does not interpret
-// submissions: the specification of a driver is opaque bytes. Package dispatcher decides, and
-// package raftstore replicates.
+// This package does not talk to Mesos, does not decide what to launch, and does not interpret submissions: the
+// specification of a driver is opaque bytes. The dispatcher and the backends decide, and package raftstore replicates.
 package fsm

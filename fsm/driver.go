@@ -159,17 +159,6 @@ type Run struct {
 	Uncertain bool `json:",omitempty"`
 }
 
-// RunKind says why a run was started.
-type RunKind string
-
-// The kinds of runs. The overlap rule skips and kills only regular runs, and only because of each other. All
-// kinds wait for each other, unless it is OverlapAllow.
-const (
-	RunRegular  RunKind = ""         // the scheduled time has come, or somebody has asked for a run now
-	RunBackfill RunKind = "backfill" // see Backfill
-	RunAgain    RunKind = "again"    // for the time of an earlier run, or for an uncertain time
-)
-
 // scheduled reports whether the driver is a run of a schedule that exists.
 func (d *Driver) scheduled() bool { return d.Run.Schedule != "" && !d.Run.Detached }
 
@@ -239,7 +228,7 @@ func (d *Driver) LastStatus() *Status {
 	return nil
 }
 
-// Attempt returns the attempt with this task id and its index, or nil.
+// Attempt returns the index of the attempt with this task id and the attempt itself, or -1 and nil.
 func (d *Driver) Attempt(taskID string) (int, *Attempt) {
 	for i := len(d.Attempts) - 1; i >= 0; i-- {
 		if d.Attempts[i].TaskID == taskID {

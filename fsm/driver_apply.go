@@ -177,7 +177,7 @@ func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 		return r
 	}
 	if prevState != DriverKilling {
-		t.recordEvent(&ClusterEvent{What: JournalDriverKilled, Subject: d.ID, User: c.User})
+		t.recordEvent(&ClusterEvent{What: fsmpb.JournalDriverKilled, Subject: d.ID, User: c.User})
 	}
 	r := &fsmpb.Result{DriverId: d.ID, Code: uint32(CodeKillingRunning), Message: "Killing running driver"}
 	switch prevState {

@@ -83,7 +83,7 @@ func TestSubmitQueuesValidDriversUnderUniqueIDs(t *testing.T) {
 			n.submit(nil)
 			body := &fsmpb.SubmitDriver{IdPrefix: "driver-"}
 			c.change(body)
-			r := n.do(NumberSubmitDriver, body)
+			r := n.do(fsmpb.NumberSubmitDriver, body)
 			wantCode(t, r.Code, c.want)
 			if r.Message == "" || r.DriverId != "" || n.s.View().Len() != 1 {
 				t.Errorf("result {%v} and %d drivers, want a message, no driver id and 1 driver", r, n.s.View().Len())
@@ -100,12 +100,12 @@ func TestTheQueueHasALimit(t *testing.T) {
 		n.policy(func(p *Policy) { p.MaxDrivers = 2 })
 		id := n.submit(nil)
 		n.submit(nil)
-		r := n.do(NumberSubmitDriver, submit)
+		r := n.do(fsmpb.NumberSubmitDriver, submit)
 		wantCode(t, r.Code, CodeQueueFull)
 		assert.Equal(t, "Message", r.Message, "Already reached maximum submission size")
 		n.launch(id)
-		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeOK)
-		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeQueueFull)
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, submit).Code, CodeOK)
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, submit).Code, CodeQueueFull)
 	})
 	t.Run("of drivers launched, upstream's way", func(t *testing.T) {
 		n := subscribed(t)
@@ -113,14 +113,14 @@ func TestTheQueueHasALimit(t *testing.T) {
 		id := n.submit(nil)
 		n.submit(nil)
 		n.launch(id)
-		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeQueueFull)
-		n.status(id, TaskFinished)
-		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeOK) // regardless of how many are waiting
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, submit).Code, CodeQueueFull)
+		n.status(id, fsmpb.TaskFinished)
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, submit).Code, CodeOK) // regardless of how many are waiting
 	})
 	t.Run("of zero", func(t *testing.T) {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.MaxDrivers = 0 })
-		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeQueueFull)
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, submit).Code, CodeQueueFull)
 	})
 }
 
@@ -166,7 +166,7 @@ func TestTheOutcomeOfAKillDependsOnTheDriversState(t *testing.T) {
 		n.kill(id)
 		changed := n.driver(id).ChangedMs
 		n.now += 1000
-		n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+		n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 		d := n.driver(id)
 		assert.Equal(t, "Reason", d.Reason, "asked")
 		assert.Equal(t, "ChangedMs", d.ChangedMs, changed)
@@ -177,18 +177,19 @@ func TestOnlyTheNextAttemptOfAWaitingDriverIsLaunched(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(supervised)
 	try := func(attempt uint32, task string) *fsmpb.LaunchResult {
-		return n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+		return n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
 			{DriverId: id, Attempt: attempt, TaskId: task, AgentId: "a"},
 		}}).Launches[0]
 	}
 	wantCode(t, try(1, id+"-retry-1").Code, CodeConflict)
 	wantCode(t, try(0, id+"-retry-0").Code, CodeMalformed)
 	wantCode(t, try(0, "").Code, CodeMalformed)
-	wantCode(t, n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentHost: strings.Repeat("h", maxText+1)}}}).Launches[0].Code, CodeMalformed)
+	wantCode(t, n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id,
+		AgentHost: strings.Repeat("h", maxText+1)}}}).Launches[0].Code, CodeMalformed)
 	wantCode(t, try(0, id).Code, CodeOK)
 	wantCode(t, try(0, id).Code, CodeConflict)
 	wantCode(t, try(1, id+"-retry-1").Code, CodeIllegal)
-	n.status(id, TaskFailed)
+	n.status(id, fsmpb.TaskFailed)
 	wantCode(t, try(0, id).Code, CodeConflict)
 	wantCode(t, try(1, id+"-retry-1").Code, CodeOK)
 	a := n.driver(id).Current()
@@ -198,25 +199,25 @@ func TestOnlyTheNextAttemptOfAWaitingDriverIsLaunched(t *testing.T) {
 	assert.Equal(t, "AgentID", a.AgentID, "a")
 	t.Run("a batch has one answer each", func(t *testing.T) {
 		a, b := n.submit(nil), n.submit(nil)
-		r := n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+		r := n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
 			{DriverId: a, TaskId: a}, {DriverId: "nobody", TaskId: "nobody"}, {DriverId: a, TaskId: a}, {DriverId: b, TaskId: b},
 		}})
 		want := []Code{CodeOK, CodeNotFound, CodeConflict, CodeOK}
 		for i, l := range r.Launches {
 			wantCode(t, l.Code, want[i])
 		}
-		if len(n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{}).Launches) != 0 {
+		if len(n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{}).Launches) != 0 {
 			t.Error("an empty batch has results, want none")
 		}
 	})
 	t.Run("only with a registered framework", func(t *testing.T) {
 		id := n.submit(nil)
 		for _, event := range []string{FrameworkDisconnect, FrameworkRemove, FrameworkReset} {
-			n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: event})
+			n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: event})
 			if event == FrameworkDisconnect {
 				continue // an intent is still valid when its leader is about to lose the connection
 			}
-			l := n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}}).Launches[0]
+			l := n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}}).Launches[0]
 			wantCode(t, l.Code, CodeNotReady)
 			wantState(t, n.driver(id), DriverQueued)
 		}
@@ -227,7 +228,7 @@ func TestOnlyAWaitingDriverCanBeRejected(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
 	reject := func(id string) Code {
-		return Code(n.do(NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no home"}).Code)
+		return Code(n.do(fsmpb.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no home"}).Code)
 	}
 	c := reject(id)
 	assert.Equal(t, "outcome", c, CodeOK)
@@ -262,9 +263,10 @@ func TestALaunchRecordsTheAgentForItsFirstExecutorFromSet10(t *testing.T) {
 	for set, want := range map[uint32]string{commandset.ExecutorAgentSince - 1: "", commandset.ExecutorAgentSince: "b"} {
 		n := newNode(t)
 		n.set = set
-		n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
+		n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
 		id := n.submit(supervised)
-		n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", ExecutorAgentId: "b"}}})
+		n.ok(fsmpb.NumberLaunchDrivers,
+			&fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", ExecutorAgentId: "b"}}})
 
 		d, _ := restored(t, snapshot(t, n.s)).Driver(id)
 		assert.Equal(t, fmt.Sprint("the restored agent at set ", set), d.Current().ExecutorAgentID, want)
@@ -273,7 +275,7 @@ func TestALaunchRecordsTheAgentForItsFirstExecutorFromSet10(t *testing.T) {
 
 func (n *node) expire(ids ...string) {
 	n.t.Helper()
-	n.ok(NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: ids})
+	n.ok(fsmpb.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: ids})
 }
 
 func limited(run, queue, keep int64) func(*fsmpb.SubmitDriver) {
@@ -299,7 +301,7 @@ func TestTimeLimitsEndAttemptsAndWaits(t *testing.T) {
 	n := subscribed(t)
 	waits, runs := n.submit(limited(0, 5000, 0)), n.submit(limited(3000, 5000, 0))
 	n.now += 4000
-	n.status(n.launch(runs), TaskRunning)
+	n.status(n.launch(runs), fsmpb.TaskRunning)
 	var next []string
 	n.s.View().Expiring(func(d *Driver) bool { next = append(next, d.ID); return true })
 	if !slices.Equal(next, []string{waits, runs}) {
@@ -315,7 +317,7 @@ func TestTimeLimitsEndAttemptsAndWaits(t *testing.T) {
 	n.now += 2000
 	n.expire(runs)
 	wantState(t, n.driver(runs), DriverKilling)
-	n.status(runs, TaskKilled)
+	n.status(runs, fsmpb.TaskKilled)
 	for id, says := range map[string]string{waits: "maximum time of 5s", runs: "maximum time of 3s"} {
 		d := n.driver(id)
 		wantState(t, d, DriverKilled) // though it is supervised
@@ -330,13 +332,13 @@ func TestTimeLimitsEndAttemptsAndWaits(t *testing.T) {
 func TestARetryRestartsTheTimeLimit(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(limited(3000, 0, 0))
-	n.status(n.launch(id), TaskRunning)
+	n.status(n.launch(id), fsmpb.TaskRunning)
 	n.now += 2999
-	n.status(id, TaskFailed)
+	n.status(id, fsmpb.TaskFailed)
 	wantState(t, n.driver(id), DriverRetrying)
 	n.now += 10_000
 	n.expire(id)
-	n.status(n.launch(id), TaskRunning)
+	n.status(n.launch(id), fsmpb.TaskRunning)
 	n.now += 2999
 	n.expire(id)
 	wantState(t, n.driver(id), DriverRunning)
@@ -383,7 +385,7 @@ func TestTimeLimitsEndALaunchThatHangs(t *testing.T) {
 		n := subscribed(t)
 		n.set = c.set
 		id := n.submit(limited(c.run, c.queue, 0))
-		n.status(n.launch(id), TaskStaging)
+		n.status(n.launch(id), fsmpb.TaskStaging)
 		n.now += 2000
 		n.expire(id)
 		if d := n.driver(id); d.State != c.want || c.want == DriverKilling && !strings.Contains(d.Reason, "not started within its maximum time of 2s") {
@@ -395,7 +397,7 @@ func TestTimeLimitsEndALaunchThatHangs(t *testing.T) {
 func TestAnAttemptHasTheFieldsOfItsLaunch(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
-	n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, TaskId: id, AgentHost: "host", FrameworkId: "app", SecretHash: []byte("secret"), FetchHash: []byte("fetch"),
 	}}})
 	a := n.driver(id).Current()
@@ -413,13 +415,13 @@ func TestTheTimeLimitsCountFromTheLatestWaitAndTheFirstStart(t *testing.T) {
 	task := n.launch(id)
 	assert.Equal(t, "the deadline of the launch", n.driver(id).Deadline(), n.logMs()+3000)
 	n.now += 1000
-	n.status(task, TaskDropped)
+	n.status(task, fsmpb.TaskDropped)
 	assert.Equal(t, "the deadline after a dropped launch", n.driver(id).Deadline(), n.logMs()+5000)
 	task = n.launch(id)
 	n.now += 1000
-	n.status(task, TaskRunning)
+	n.status(task, fsmpb.TaskRunning)
 	n.now += 1000
-	n.status(task, TaskRunning, reason(ReasonReconciliation))
+	n.status(task, fsmpb.TaskRunning, reason(reasonReconciliation))
 	assert.Equal(t, "the deadline after a reconciliation", n.driver(id).Deadline(), n.logMs()+2000)
 	n.now += 2000
 	n.expire(id)

@@ -22,7 +22,7 @@ func TestARunningDriverIsRequeuedOnlyIfTheLeaderReportsAFailedBootstrap(t *testi
 			n := subscribed(t)
 			n.set = tc.set
 			id := n.in(DriverRunning, false)
-			n.status(id, TaskDropped, func(st *Status) { st.HasSource, st.Source = true, tc.source })
+			n.status(id, fsmpb.TaskDropped, func(st *Status) { st.HasSource, st.Source = true, tc.source })
 			n.s = restored(t, snapshot(t, n.s))
 			d := n.driver(id)
 			wantState(t, d, tc.want)
@@ -38,7 +38,7 @@ func TestThePluginsHashIsStoredOnceAllMembersKnowIt(t *testing.T) {
 	for set, want := range map[uint32]string{commandset.BootstrapSince - 1: "", commandset.BootstrapSince: "hash"} {
 		n := newNode(t)
 		n.set = set
-		n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", PluginSha256: []byte("hash")}})
+		n.ok(fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", PluginSha256: []byte("hash")}})
 		if got, _ := n.s.Node("n1"); string(got.PluginSha256) != want {
 			t.Errorf("command set %d: %q, want %q", set, got.PluginSha256, want)
 		}

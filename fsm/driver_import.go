@@ -117,7 +117,7 @@ func validateImport(c *fsmpb.ImportDriver) string {
 		return "retries or wait is negative"
 	case !validTime(c.LaunchedMs) || !validTime(c.NotBeforeMs):
 		return "time of the attempt out of range"
-	case c.Last != nil && !TaskState(c.Last.State).known():
+	case c.Last != nil && !TaskState(c.Last.State).Known():
 		return "last status has an unknown state"
 	case c.Last != nil && len(c.Last.AgentId)+len(c.Last.ExecutorId)+len(c.Last.Uuid) > maxText:
 		return "last status is too long"

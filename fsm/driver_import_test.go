@@ -27,14 +27,14 @@ func TestAnImportedDriverKeepsItsStateAndAttempts(t *testing.T) {
 	n := newNode(t)
 	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
 	for _, id := range []string{"q-1", "q-2", "q-3"} { // upstream's queue has no limit
-		n.ok(NumberImportDriver, importOf(id, DriverQueued, 0))
+		n.ok(fsmpb.NumberImportDriver, importOf(id, DriverQueued, 0))
 	}
-	n.ok(NumberImportDriver, importOf("run", DriverRunning, 0))
-	n.ok(NumberImportDriver, importOf("rerun", DriverRunning, 5))
+	n.ok(fsmpb.NumberImportDriver, importOf("run", DriverRunning, 0))
+	n.ok(fsmpb.NumberImportDriver, importOf("rerun", DriverRunning, 5))
 	retry := importOf("retry", DriverRetrying, 1)
 	retry.Retries, retry.WaitS, retry.NotBeforeMs = 2, 2, startMs+5000
-	retry.Last = &Status{State: int32(TaskFailed), Message: "exit 1"}
-	n.ok(NumberImportDriver, retry)
+	retry.Last = &Status{State: int32(fsmpb.TaskFailed), Message: "exit 1"}
+	n.ok(fsmpb.NumberImportDriver, retry)
 	fw := n.s.Framework()
 	assert.Equal(t, "State", fw.State, FrameworkNew)
 	assert.Equal(t, "ID", fw.ID, "fw")
@@ -59,8 +59,8 @@ func TestAnImportedDriverKeepsItsStateAndAttempts(t *testing.T) {
 	if task := n.launch("retry"); task != "retry-retry-2" {
 		t.Errorf("next task of a driver with two failures is %s, want retry-retry-2", task)
 	}
-	n.status("rerun-retry-5", TaskRunning)
-	n.status("rerun-retry-5", TaskFinished)
+	n.status("rerun-retry-5", fsmpb.TaskRunning)
+	n.status("rerun-retry-5", fsmpb.TaskFinished)
 	d = n.driver("rerun")
 	assert.Equal(t, "State", d.State, DriverFinished)
 	assert.Equal(t, "AttemptsForgotten", d.AttemptsForgotten, 4)
@@ -69,13 +69,13 @@ func TestAnImportedDriverKeepsItsStateAndAttempts(t *testing.T) {
 
 func TestAnImportedTaskThatMesosDoesNotKnowMayHaveRun(t *testing.T) {
 	n := newNode(t)
-	n.ok(NumberImportDriver, importOf("again", DriverRunning, 0))
+	n.ok(fsmpb.NumberImportDriver, importOf("again", DriverRunning, 0))
 	once := importOf("once", DriverRunning, 0)
 	once.Driver.Supervise = false
-	n.ok(NumberImportDriver, once)
+	n.ok(fsmpb.NumberImportDriver, once)
 	n.framework(FrameworkSubscribe, "fw")
 	for id, want := range map[string]DriverState{"again": DriverRetrying, "once": DriverLost} {
-		n.status(id, TaskLost, reason(ReasonReconciliation))
+		n.status(id, fsmpb.TaskLost, reason(reasonReconciliation))
 		if d := n.driver(id); d.State != want {
 			t.Errorf("%s is %s, want %s", id, d.State, want)
 		}
@@ -84,25 +84,25 @@ func TestAnImportedTaskThatMesosDoesNotKnowMayHaveRun(t *testing.T) {
 
 func TestAnImportMayBeRepeatedAndEndsWithTheFirstSubscription(t *testing.T) {
 	n := newNode(t)
-	n.ok(NumberImportDriver, importOf("a", DriverQueued, 0))
+	n.ok(fsmpb.NumberImportDriver, importOf("a", DriverQueued, 0))
 	want := describe(n.s)
-	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
+	wantCode(t, n.do(fsmpb.NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
 	if got := n.driver("a"); got.State != DriverQueued {
 		t.Errorf("after a repeated import, the driver is %s, want QUEUED; the state before:\n%s", got.State, want)
 	}
 	foreign := importOf("b", DriverQueued, 0)
 	foreign.FrameworkId = "other"
-	wantCode(t, n.do(NumberImportDriver, foreign).Code, CodeFrameworkID)
+	wantCode(t, n.do(fsmpb.NumberImportDriver, foreign).Code, CodeFrameworkID)
 
 	n.framework(FrameworkSubscribe, "fw")
-	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverQueued, 0)).Code, CodeUnchanged)
-	r := n.do(NumberImportDriver, importOf("b", DriverQueued, 0))
+	wantCode(t, n.do(fsmpb.NumberImportDriver, importOf("a", DriverQueued, 0)).Code, CodeUnchanged)
+	r := n.do(fsmpb.NumberImportDriver, importOf("b", DriverQueued, 0))
 	wantCode(t, r.Code, CodeConflict)
 	if !strings.Contains(r.Message, "first subscription") {
 		t.Errorf("message %q, want it to mention the first subscription", r.Message)
 	}
 	n.framework(FrameworkDisconnect, "fw")
-	wantCode(t, n.do(NumberImportDriver, importOf("b", DriverQueued, 0)).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberImportDriver, importOf("b", DriverQueued, 0)).Code, CodeConflict)
 }
 
 func TestAClusterThatHadDriversImportsNone(t *testing.T) {
@@ -110,7 +110,7 @@ func TestAClusterThatHadDriversImportsNone(t *testing.T) {
 	n.kill(n.submit(nil))
 	n.framework(FrameworkRemove, "fw")
 	n.framework(FrameworkReset, "")
-	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverQueued, 0)).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberImportDriver, importOf("a", DriverQueued, 0)).Code, CodeConflict)
 	fw := n.s.Framework()
 	assert.Equal(t, "ID", fw.ID, "")
 }
@@ -135,7 +135,7 @@ func TestAnInvalidImportIsRefused(t *testing.T) {
 	} {
 		c := proto.Clone(importOf("d", DriverRunning, 1)).(*fsmpb.ImportDriver)
 		damage(c)
-		if r := n.do(NumberImportDriver, c); Code(r.Code) != CodeMalformed {
+		if r := n.do(fsmpb.NumberImportDriver, c); Code(r.Code) != CodeMalformed {
 			t.Errorf("%s: %s %s, want %v", what, Code(r.Code), r.Message, CodeMalformed)
 		}
 	}
@@ -151,7 +151,7 @@ func TestABatchImportKeepsItsOrderAndSkipsInvalidDrivers(t *testing.T) {
 		importOf("b", DriverQueued, 0), bad, importOf("a", DriverQueued, 0), importOf("b", DriverQueued, 0),
 	}}
 	for round, want := range [][]Code{{CodeOK, CodeMalformed, CodeOK, CodeUnchanged}, {CodeUnchanged, CodeMalformed, CodeUnchanged, CodeUnchanged}} {
-		r := n.ok(NumberImportDrivers, batch)
+		r := n.ok(fsmpb.NumberImportDrivers, batch)
 		if len(r.Imports) != len(want) {
 			t.Fatalf("%d results, want %v", len(r.Imports), len(want))
 		}
@@ -166,7 +166,7 @@ func TestABatchImportKeepsItsOrderAndSkipsInvalidDrivers(t *testing.T) {
 	if strings.Join(queue, " ") != "b a" {
 		t.Errorf("queue is %v, want b a", queue)
 	}
-	if n.ok(NumberImportDrivers, &fsmpb.ImportDrivers{}).Imports != nil || n.s.Framework().ID != "fw" {
+	if n.ok(fsmpb.NumberImportDrivers, &fsmpb.ImportDrivers{}).Imports != nil || n.s.Framework().ID != "fw" {
 		t.Errorf("an empty import has results or has changed the framework (%q), want no results and fw", n.s.Framework().ID)
 	}
 	checkInvariants(t, n.s)
@@ -191,19 +191,19 @@ func importRecordOf(s *State) (text string) {
 func TestTheRecordOfAnImportOutlastsItsDriversAndASnapshot(t *testing.T) {
 	n := newNode(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
-	n.ok(NumberImportDrivers, leaveOut("fw", "b"))
+	n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", "b"))
 	for _, id := range []string{"a", "b"} {
-		n.ok(NumberImportDriver, importOf(id, DriverQueued, 0))
+		n.ok(fsmpb.NumberImportDriver, importOf(id, DriverQueued, 0))
 		assert.Equal(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), true)
-		n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+		n.ok(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 	}
 	assert.Equal(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), false)
-	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
-	wantCode(t, n.do(NumberImportDrivers, leaveOut("other", "x")).Code, CodeFrameworkID)
-	wantCode(t, n.do(NumberImportDrivers, leaveOut("fw", "x", strings.Repeat("x", maxDriverID+1))).Code, CodeMalformed)
-	n.ok(NumberImportDrivers, leaveOut("fw", "a", "c"))
+	wantCode(t, n.do(fsmpb.NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
+	wantCode(t, n.do(fsmpb.NumberImportDrivers, leaveOut("other", "x")).Code, CodeFrameworkID)
+	wantCode(t, n.do(fsmpb.NumberImportDrivers, leaveOut("fw", "x", strings.Repeat("x", maxDriverID+1))).Code, CodeMalformed)
+	n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", "a", "c"))
 	n.framework(FrameworkSubscribe, "fw")
-	n.ok(NumberImportDrivers, leaveOut("fw", "late"))
+	n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", "late"))
 
 	var snapshot bytes.Buffer
 	if _, err := n.s.View().WriteTo(&snapshot); err != nil {
@@ -220,8 +220,8 @@ func TestAnImportIsOnlyRecordedFromCommandSet8(t *testing.T) {
 	n := newNode(t)
 	for i, want := range []string{"false", "a:QUEUED b:left true"} {
 		n.set = uint32(7 + i)
-		n.do(NumberImportDriver, importOf("a", DriverQueued, 0))
-		n.ok(NumberImportDrivers, leaveOut("fw", "b"))
+		n.do(fsmpb.NumberImportDriver, importOf("a", DriverQueued, 0))
+		n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", "b"))
 		assert.Equal(t, "record", importRecordOf(n.s), want)
 	}
 }
@@ -232,7 +232,7 @@ func TestTheRecordOfAnImportIsBounded(t *testing.T) {
 		ids[i] = fmt.Sprint(i)
 	}
 	n := newNode(t)
-	n.ok(NumberImportDrivers, leaveOut("fw", ids...))
+	n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", ids...))
 	if entries, whole := n.s.View().ImportRecord(); len(entries) != maxImportEntries || whole {
 		t.Errorf("%d entries, whole = %t; want %d and false", len(entries), whole, maxImportEntries)
 	}
@@ -246,12 +246,12 @@ func importWithLimits(id string, state DriverState) *fsmpb.ImportDriver {
 
 func TestImportedDriversKeepTheirTimeLimits(t *testing.T) {
 	n := newNode(t)
-	n.ok(NumberImportDriver, importWithLimits("queued", DriverQueued))
-	n.ok(NumberImportDriver, importWithLimits("running", DriverRunning))
-	n.ok(NumberImportDriver, importWithLimits("retrying", DriverRetrying))
+	n.ok(fsmpb.NumberImportDriver, importWithLimits("queued", DriverQueued))
+	n.ok(fsmpb.NumberImportDriver, importWithLimits("running", DriverRunning))
+	n.ok(fsmpb.NumberImportDriver, importWithLimits("retrying", DriverRetrying))
 	n.framework(FrameworkSubscribe, "fw")
-	n.status("running", TaskRunning)
-	n.status(n.launch("retrying"), TaskRunning)
+	n.status("running", fsmpb.TaskRunning)
+	n.status(n.launch("retrying"), fsmpb.TaskRunning)
 	for id, limit := range map[string]int64{"queued": 5000, "running": 3000, "retrying": 3000} {
 		if got, want := n.driver(id).Deadline(), n.logMs()+limit; got != want {
 			t.Errorf("%s: deadline is %d, want %d", id, got, want)
@@ -273,8 +273,8 @@ func TestImportedDriversKeepTheirTimeLimits(t *testing.T) {
 func TestImportsOfCommandSet6HaveNoTimeLimits(t *testing.T) {
 	n := newNode(t)
 	n.set = 6
-	n.ok(NumberImportDriver, importWithLimits("queued", DriverQueued))
-	n.ok(NumberImportDriver, importWithLimits("running", DriverRunning))
+	n.ok(fsmpb.NumberImportDriver, importWithLimits("queued", DriverQueued))
+	n.ok(fsmpb.NumberImportDriver, importWithLimits("running", DriverRunning))
 	queued, running := n.driver("queued"), n.driver("running")
 	assert.Equal(t, "queued.TimeLimits", queued.TimeLimits, nil)
 	assert.Equal(t, "queued.WaitingMs", queued.WaitingMs, 0)
@@ -285,8 +285,8 @@ func TestImportsOfCommandSet6HaveNoTimeLimits(t *testing.T) {
 func TestAnImportedDriverIsNotRecordedAsLeftOut(t *testing.T) {
 	n := newNode(t)
 	c := importOf("queued", DriverQueued, 0)
-	n.ok(NumberImportDriver, c)
-	n.ok(NumberImportDrivers, leaveOut(c.FrameworkId, "queued"))
+	n.ok(fsmpb.NumberImportDriver, c)
+	n.ok(fsmpb.NumberImportDrivers, leaveOut(c.FrameworkId, "queued"))
 	e, _ := n.s.records.imports.Get("queued")
 	assert.Equal(t, "left out", e.GetLeftOut(), false)
 }
@@ -295,11 +295,11 @@ func TestAnImportedAttemptKeepsItsPlaceAndTimes(t *testing.T) {
 	n := newNode(t)
 	running, retrying := importOf("running", DriverRunning, 3), importOf("retrying", DriverRetrying, 0)
 	running.AgentHost, running.Digest = "host", "digest"
-	running.Last = &Status{State: int32(TaskRunning)}
+	running.Last = &Status{State: int32(fsmpb.TaskRunning)}
 	retrying.LaunchedMs = 0
 	retrying.Retries, retrying.WaitS = 1, 8
-	assert.Equal(t, "the ID in the result", n.ok(NumberImportDriver, running).DriverId, "running")
-	n.ok(NumberImportDriver, retrying)
+	assert.Equal(t, "the ID in the result", n.ok(fsmpb.NumberImportDriver, running).DriverId, "running")
+	n.ok(fsmpb.NumberImportDriver, retrying)
 
 	a := n.driver("running").Current()
 	assert.Equal(t, "Number", a.Number, 3)
@@ -325,8 +325,8 @@ func TestTheRecordOfAnImportIsCompleteOnlyAfterItsLastPart(t *testing.T) {
 	n := newNode(t)
 	first := leaveOut("fw", "a")
 	first.LeftOut.Last = false
-	n.ok(NumberImportDrivers, first)
+	n.ok(fsmpb.NumberImportDrivers, first)
 	assert.Equal(t, "after the first part", importRecordOf(n.s), "a:left false")
-	n.ok(NumberImportDrivers, leaveOut("fw", "b"))
+	n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", "b"))
 	assert.Equal(t, "after the last part", importRecordOf(n.s), "a:left b:left true")
 }

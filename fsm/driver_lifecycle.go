@@ -9,12 +9,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
 // The events of a driver, each with the status that usually causes it. eventOf has the exceptions. The leader may also
-// rewrite a status before it proposes it, for example that of a drained agent; see StatusCommand in package dispatcher.
+// rewrite a status before it proposes it, for example that of a drained agent.
 const (
 	EventLaunch   = "launch"   // the intent to launch an attempt was committed
 	EventDropped  = "dropped"  // the attempt ended before the driver's process started, which is no failure
@@ -36,19 +36,19 @@ const (
 //
 // A kill is a state rather than a call to Mesos, so that it survives a change of leader. It takes these steps:
 //
-//  1. The command. dispatcher.Service.Kill proposes NumberKillDriver. On every node, applyKillDriver fires EventKill,
+//  1. The command. dispatcher.Service.Kill proposes fsmpb.NumberKillDriver. On every node, applyKillDriver fires EventKill,
 //     whose action recordReason keeps the reason. A QUEUED or RETRYING driver has no task, so it becomes KILLED at once
 //     and goes straight to endDriver.
 //  2. The state. A LAUNCHING or RUNNING driver becomes KILLING. announceDriver stores it and emits a Change, which the
 //     Feed delivers once the entry has been applied. Nothing in this package calls Mesos.
 //  3. The engine (package framework, on the leader). Session.loop reads the Change and passes it to the dispatcher's
 //     record.TaskOf, where taskOf translates DriverKilling to framework.TaskKilling. That is the engine's word for a
-//     task that must be killed. It is unrelated to this package's TaskKilling, which is Mesos' TASK_KILLING. A new
+//     task that must be killed. It is unrelated to this package's fsmpb.TaskKilling, which is Mesos' TASK_KILLING. A new
 //     leader has missed the Change, and gets the same translation from record.VisitLiveTasks.
 //  4. The call. For a task in that state, pendingCalls.onTaskChange schedules a KILL, and pendingCalls.sendDue sends it
 //     with sendKills. A KILL can be lost, so sendDue repeats it with backoff for as long as the driver is KILLING.
 //  5. The final status update. Mesos reports the end of the task, usually as TASK_KILLED. Session.commitBatch commits
-//     the update as NumberRecordStatuses (see record.StatusCommand), and only then has it acknowledged.
+//     the update as fsmpb.NumberRecordStatuses (see record.StatusCommand), and only then has it acknowledged.
 //     applyRecordStatuses passes it to recordStatus, which fires the event from eventOf: EventEnded for TASK_KILLED.
 //     The driver becomes KILLED, and endDriver moves it to the history.
 //  6. The end of the calls. record.TaskOf translates that last Change to framework.TaskEnded, and
@@ -84,28 +84,28 @@ var driverLifecycle = lifecycle.MustDeclare("driver", DriverQueued, []lifecycle.
 func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	state := TaskState(st.State)
 	switch {
-	case state == TaskStaging || t.waitsForAgent(d, a, state):
+	case state == fsmpb.TaskStaging || t.waitsForAgent(d, a, state):
 		return ""
 	case state.Alive():
 		return EventStarted
-	case state == TaskFinished:
+	case state == fsmpb.TaskFinished:
 		return EventFinished
-	case state == TaskKilled:
+	case state == fsmpb.TaskKilled:
 		return t.retryOr(d, a, state, EventEnded)
 	// The rejection says nothing about the driver, so treat it as if its own task had become unreachable.
 	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.scalars.policy.WaitForUnreachable:
-		return t.retryOr(d, a, TaskUnreachable, EventLost)
-	case state == TaskError:
+		return t.retryOr(d, a, fsmpb.TaskUnreachable, EventLost)
+	case state == fsmpb.TaskError:
 		return t.retryOr(d, a, state, EventError)
 	// The task has failed through the fault of its agent, for example in a reboot.
-	case state == TaskFailed && t.set >= commandset.FaultsSince &&
+	case state == fsmpb.TaskFailed && t.set >= commandset.FaultsSince &&
 		taskfault.OfCommandSet(t.set, st, a.StartedMs != 0).Fault == taskfault.Infrastructure:
 		return t.retryOr(d, a, state, EventLost)
-	case state == TaskFailed:
+	case state == fsmpb.TaskFailed:
 		return t.retryOr(d, a, state, EventFailed)
-	// From here on, the state is one of those in TaskState.gone.
+	// From here on, the state is one of those for which TaskState.Gone is true.
 	case t.lacksUser(st, a.StartedMs) && d.Drops >= maxUserDrops:
-		return t.retryOr(d, a, TaskFailed, EventFailed)
+		return t.retryOr(d, a, fsmpb.TaskFailed, EventFailed)
 	case a.StartedMs == 0 && neverStarted(st):
 		return EventDropped
 	case t.set >= commandset.BootstrapSince && bootstrapFailed(st):
@@ -231,7 +231,7 @@ func checkAdoption(d Driver, e driverEvent) error {
 	return nil
 }
 
-// attemptOfTask is the inverse of TaskID. taskID must begin with driverID. valid is false if TaskID would not have
+// attemptOfTask is the inverse of TaskID. taskID must begin with driverID. ok is false if TaskID would not have
 // produced taskID, or if the number exceeds maxImportedAttempt.
 func attemptOfTask(driverID, taskID string) (number uint32, ok bool) {
 	n, err := strconv.ParseUint("0"+strings.TrimPrefix(taskID[len(driverID):], retrySuffix), 10, 32) // "0" for the first attempt
@@ -348,7 +348,7 @@ func explainEnd(d *Driver, e driverEvent) {
 	switch {
 	case d.Reason != "": // always so if e.status is nil; see abandonActive and giveUp
 	case d.Run.Uncertain:
-		d.Reason = scheduleoutcome.UncertainReason
+		d.Reason = schedule.UncertainReason
 	case e.t.retryable(e.stored, TaskState(e.status.State)) && e.t.retriesExhausted(d, e.stored.Current()):
 		d.Reason = fmt.Sprintf("gave up after %d retries: %s", d.Retries, e.status.Message)
 	default:
@@ -367,7 +367,7 @@ func startWaiting(d *Driver, e driverEvent) {
 func announceDriver(d *Driver, e driverEvent) {
 	t := e.t
 	storeDriver(d, e)
-	if d.scheduled() && d.Run.Kind != RunRegular && (t.canGiveWay(e.stored) || t.canGiveWay(d)) {
+	if d.scheduled() && d.Run.Kind != fsmpb.RunRegular && (t.canGiveWay(e.stored) || t.canGiveWay(d)) {
 		if s, found := t.records.schedules.Get(d.Run.Schedule); found && t.set >= commandset.OutcomesSince {
 			t.holdBackfill(s)
 		}
@@ -404,7 +404,7 @@ func storeDriver(d *Driver, e driverEvent) {
 // reusesUnreachableID reports whether Mesos has rejected a launch because a task with its id is unreachable. That task was launched
 // after the backup from which the state was restored, so nothing is wrong with the driver.
 func reusesUnreachableID(st *Status) bool {
-	return TaskState(st.State) == TaskError && strings.HasPrefix(st.Message, "Task reuses the ID of an unreachable task")
+	return TaskState(st.State) == fsmpb.TaskError && strings.HasPrefix(st.Message, "Task reuses the ID of an unreachable task")
 }
 
 // maxUserDrops is how often a driver returns to the queue before a missing user counts as its failure. Another agent may have the user.
@@ -433,7 +433,7 @@ func (t *txn) retryable(d *Driver, state TaskState) bool {
 	if mask := t.scalars.policy.RetryOn; mask != 0 { // a mask with one bit for each TaskState
 		return mask&(1<<uint(state)) != 0
 	}
-	return state == TaskFailed || state.gone()
+	return state == fsmpb.TaskFailed || state.Gone()
 }
 
 // retriesExhausted reports whether d has no retry left after the end of its attempt a.

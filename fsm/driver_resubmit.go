@@ -53,10 +53,10 @@ func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 		run.Held, run.Uncertain, run.Detached = false, false, true
 		return t.submit(c, run)
 	}
-	if c.Once && slices.Contains(s.WaitingMs(WaitBackfill), old.Run.TimeMs) {
+	if c.Once && slices.Contains(s.WaitingMs(fsmpb.WaitBackfill), old.Run.TimeMs) {
 		return refuse(CodeConflict, "a backfill of schedule '%s' is about to repeat this run; wait for it, or cancel it", s.Name)
 	}
-	run := t.runOf(s, old.Run.TimeMs, RunAgain)
+	run := t.runOf(s, old.Run.TimeMs, fsmpb.RunAgain)
 	if old.Run.Cron != "" {
 		run.Cron, run.Timezone = old.Run.Cron, old.Run.Timezone
 	}
@@ -80,7 +80,7 @@ func (t *txn) linkResubmission(d *Driver, repeats string) {
 		}
 		t.markResubmitted(old, d)
 	}
-	if !d.scheduled() || d.Run.Kind == RunRegular {
+	if !d.scheduled() || d.Run.Kind == fsmpb.RunRegular {
 		return
 	}
 	s, found := t.records.schedules.Get(d.Run.Schedule)

@@ -12,11 +12,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/namedrun"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) resubmitOnce(id string) *fsmpb.Result {
-	return n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, Repeats: id, Once: true})
+	return n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, Repeats: id, Once: true})
 }
 
 func (n *node) wantResubmissions(id, of, as string) {
@@ -31,7 +32,7 @@ func (n *node) wantResubmissions(id, of, as string) {
 func TestADriverRemembersItsResubmission(t *testing.T) {
 	n := subscribed(t)
 	first := n.submit(nil)
-	n.status(n.launch(first), TaskFailed)
+	n.status(n.launch(first), fsmpb.TaskFailed)
 	second := n.resubmitOnce(first).DriverId
 	n.wantResubmissions(first, "", second)
 	n.wantResubmissions(second, first, "")
@@ -54,7 +55,7 @@ func TestADriverRemembersItsResubmission(t *testing.T) {
 
 func TestABackfillCountsAsAResubmission(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("history", OverlapForbid)
+	n.scheduled("history", schedule.OverlapForbid)
 	first := n.backfill("history", 1, 2).DriverId
 	n.runAll(1, 2)
 	s, _ := n.s.View().Schedule("history")
@@ -72,7 +73,7 @@ func TestResubmissionsDoNotPushTheirSelectionOutOfTheHistory(t *testing.T) {
 	var failed []string
 	for range DefaultPolicy().RetainedDrivers {
 		failed = append(failed, n.submit(nil))
-		n.status(n.launch(failed[len(failed)-1]), TaskFailed)
+		n.status(n.launch(failed[len(failed)-1]), fsmpb.TaskFailed)
 	}
 	n.now += failureKeepMs + 1 // until then, nothing could push them out
 	for _, id := range failed {
@@ -80,7 +81,7 @@ func TestResubmissionsDoNotPushTheirSelectionOutOfTheHistory(t *testing.T) {
 		if Code(r.Code) != CodeOK {
 			t.Fatalf("%s: %v, want %v", id, r, CodeOK)
 		}
-		n.status(n.launch(r.DriverId), TaskFinished)
+		n.status(n.launch(r.DriverId), fsmpb.TaskFinished)
 	}
 	checkInvariants(t, n.s)
 	if got := n.s.View().Len(); got != len(failed) {
@@ -93,10 +94,10 @@ func TestASkippedResubmissionDoesNotDisplaceTheRequestOfTheFirst(t *testing.T) {
 	n.policy(func(p *Policy) { p.DedupWindow = 2 })
 	id := n.in(DriverFinished, false)
 	stamp, body := n.stamp(), &fsmpb.SubmitDriver{Repeats: id}
-	first := n.stamped(NumberSubmitDriver, stamp, body)
+	first := n.stamped(fsmpb.NumberSubmitDriver, stamp, body)
 	wantCode(t, n.resubmitOnce(id).Code, CodeUnchanged)
 	n.overflowWindow()
-	assert.Equal(t, "the first request is recognized", n.deduplicates(NumberSubmitDriver, stamp, body, first), true)
+	assert.Equal(t, "the first request is recognized", n.deduplicates(fsmpb.NumberSubmitDriver, stamp, body, first), true)
 }
 
 func stream(replace bool) *fsmpb.SubmitDriver {
@@ -106,28 +107,28 @@ func stream(replace bool) *fsmpb.SubmitDriver {
 // withStream returns a node with a running stream, whose id is also that of its task.
 func withStream(t *testing.T) (*node, string) {
 	n := subscribed(t)
-	id := n.ok(NumberSubmitDriver, stream(false)).DriverId
-	n.status(n.launch(id), TaskRunning)
+	id := n.ok(fsmpb.NumberSubmitDriver, stream(false)).DriverId
+	n.status(n.launch(id), fsmpb.TaskRunning)
 	return n, id
 }
 
-func (n *node) deploy() string { return n.ok(NumberSubmitDriver, stream(true)).DriverId }
+func (n *node) deploy() string { return n.ok(fsmpb.NumberSubmitDriver, stream(true)).DriverId }
 
 func TestTheLastOfSeveralReplacementsWaitsForTheFirstDriver(t *testing.T) {
 	n, old := withStream(t)
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: "ann", Running: 1}})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: "ann", Running: 1}})
 	second := n.deploy()
 	n.kill(n.deploy())
 	c := stream(true)
 	c.TimeLimits = &TimeLimits{QueueMs: 1000}
-	last := n.ok(NumberSubmitDriver, c).DriverId
+	last := n.ok(fsmpb.NumberSubmitDriver, c).DriverId
 	wantState(t, n.driver(second), DriverKilled)
 	assert.Equal(t, "reason", n.driver(old).Reason, "replaced by "+second)
 	assert.Equal(t, "deadline while held", n.driver(last).Deadline(), 0)
-	r := n.do(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: last, TaskId: last}}})
+	r := n.do(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: last, TaskId: last}}})
 	assert.Equal(t, "refusal", r.Launches[0].Message, "driver "+last+" is waiting for those that it replaces")
 	n.now += minuteMs // which does not count toward its limit
-	n.status(old, TaskFailed)
+	n.status(old, fsmpb.TaskFailed)
 	wantState(t, n.driver(old), DriverKilled)
 	assert.Equal(t, "deadline", n.driver(last).Deadline(), n.logMs()+1000)
 	n.launch(last)
@@ -135,27 +136,29 @@ func TestTheLastOfSeveralReplacementsWaitsForTheFirstDriver(t *testing.T) {
 
 func TestReplacingARetryingDriverNeedsNoWait(t *testing.T) {
 	n, old := withStream(t)
-	n.status(old, TaskFailed)
+	n.status(old, fsmpb.TaskFailed)
 	n.launch(n.deploy())
 	wantState(t, n.driver(old), DriverKilled)
 }
 
 func TestAReplacementLeavesScheduledRunsAlone(t *testing.T) {
-	n, s := subscribed(t), newSchedule("clicks", OverlapAllow)
+	n, s := subscribed(t), newSchedule("clicks", schedule.OverlapAllow)
 	s.Driver = stream(false)
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, AtMs: n.now})
-	run := n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{n.now}}).DriverId
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, AtMs: n.now})
+	run := n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{n.now}}).DriverId
 	n.launch(n.deploy())
 	wantState(t, n.driver(run), DriverQueued)
 }
 
 func TestARefusedReplacementStopsNothing(t *testing.T) {
-	limit := func(q *Quota) func(*node) { return func(n *node) { n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: q}) } }
+	limit := func(q *Quota) func(*node) {
+		return func(n *node) { n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q}) }
+	}
 	fill := func(allowed int32, queued int) func(*node) {
 		return func(n *node) {
 			n.policy(func(p *Policy) { p.MaxDrivers = allowed })
 			for range queued {
-				n.ok(NumberSubmitDriver, stream(false))
+				n.ok(fsmpb.NumberSubmitDriver, stream(false))
 			}
 		}
 	}
@@ -172,7 +175,7 @@ func TestARefusedReplacementStopsNothing(t *testing.T) {
 			n, old := withStream(t)
 			c.prepare(n)
 			before := n.s.Counts()
-			wantCode(t, n.do(NumberSubmitDriver, stream(true)).Code, c.want)
+			wantCode(t, n.do(fsmpb.NumberSubmitDriver, stream(true)).Code, c.want)
 			wantState(t, n.driver(old), DriverRunning)
 			assert.Equal(t, "counts", n.s.Counts(), before)
 		})
@@ -182,15 +185,15 @@ func TestARefusedReplacementStopsNothing(t *testing.T) {
 func TestAReplacedDriverIsNotResubmittedBesideItsSuccessor(t *testing.T) {
 	n, old := withStream(t)
 	next := n.deploy()
-	n.status(old, TaskKilled)
+	n.status(old, fsmpb.TaskKilled)
 	again := stream(false)
 	again.Repeats = old
 	for _, again.User = range []string{"operator", "ann"} {
-		wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeConflict)
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, again).Code, CodeConflict)
 	}
 	n.kill(next)
-	again.Repeats = n.ok(NumberSubmitDriver, again).DriverId
-	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeConflict)
+	again.Repeats = n.ok(fsmpb.NumberSubmitDriver, again).DriverId
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, again).Code, CodeConflict)
 }
 
 func TestAReplacementWaitsAfterARestoreUnlessItHasStartedSince(t *testing.T) {
@@ -202,7 +205,8 @@ func TestAReplacementWaitsAfterARestoreUnlessItHasStartedSince(t *testing.T) {
 	}
 	n.s = restored(t, snapshotOf(v))
 	assert.Elements(t, "predecessors", n.s.View().Predecessors(n.driver(next)), []*Driver{n.driver(old)})
-	n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: next, State: int32(TaskRunning)}, {TaskId: old, State: int32(TaskLost)}}})
+	n.ok(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: next, State: int32(fsmpb.TaskRunning)},
+		{TaskId: old, State: int32(fsmpb.TaskLost)}}})
 	wantState(t, n.driver(next), DriverRunning)
 	assert.Equal(t, "held", n.driver(next).Held(), false)
 }
@@ -214,7 +218,7 @@ func namedRun(name string, generation uint64) *fsmpb.SubmitDriver {
 
 func (n *node) wantRun(name string, generation uint64, want Code) (id string) {
 	n.t.Helper()
-	r := n.do(NumberSubmitDriver, namedRun(name, generation))
+	r := n.do(fsmpb.NumberSubmitDriver, namedRun(name, generation))
 	if Code(r.Code) != want {
 		n.t.Fatalf("generation %d of %s: got %s, want %s", generation, name, Code(r.Code), want)
 	}
@@ -232,7 +236,7 @@ func namedJob(name string, generation uint64, command uint32, requireSame bool) 
 // wantJob requires the code and the differences that a submission gets.
 func (n *node) wantJob(c *fsmpb.SubmitDriver, want Code, differences string) (id string) {
 	n.t.Helper()
-	r := n.do(NumberSubmitDriver, c)
+	r := n.do(fsmpb.NumberSubmitDriver, c)
 	if Code(r.Code) != want || r.Message != differences {
 		n.t.Fatalf("%v: got %s and %q, want %s and %q", c.NamedRun, Code(r.Code), r.Message, want, differences)
 	}
@@ -289,7 +293,7 @@ func TestNamedRunsFollowTheirModel(t *testing.T) {
 			n.kill(m.id)
 			m.state = DriverKilling
 		case step < 10 && m.state.Active():
-			n.status(m.id, []TaskState{TaskFinished, TaskFailed, TaskLost}[step%3])
+			n.status(m.id, []TaskState{fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskLost}[step%3])
 			m.state = n.driver(m.id).State
 		case m.state == DriverKilling:
 			assert.Equal(t, "the driver to wait for", n.wantJob(c, CodeKillingRunning, ""), m.id)
@@ -320,13 +324,13 @@ func TestResubmissionsAndRetriesShareARun(t *testing.T) {
 	n := subscribed(t)
 	first := n.launch(n.wantRun("a", 0, CodeOK))
 	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}
-	n.status(first, TaskFailed)
+	n.status(first, fsmpb.TaskFailed)
 	second := n.launch(n.wantRun("a", 1, CodeOK))
 	assert.Equal(t, "what a selection finds", n.resubmitOnce(first).DriverId, second)
-	assert.Equal(t, "beside a live driver", Code(n.do(NumberSubmitDriver, again).Code), CodeConflict)
-	n.status(second, TaskFailed)
-	third := n.launch(n.ok(NumberSubmitDriver, again).DriverId)
-	n.status(third, TaskFinished)
+	assert.Equal(t, "beside a live driver", Code(n.do(fsmpb.NumberSubmitDriver, again).Code), CodeConflict)
+	n.status(second, fsmpb.TaskFailed)
+	third := n.launch(n.ok(fsmpb.NumberSubmitDriver, again).DriverId)
+	n.status(third, fsmpb.TaskFinished)
 	assert.Equal(t, "what a retry finds", n.wantRun("a", 1, CodeSucceeded), third)
 }
 
@@ -336,7 +340,7 @@ func TestADriverCountsForALimitedNumberOfGenerations(t *testing.T) {
 	for generation := range uint64(maxGenerations + 1) {
 		n.wantRun("a", generation, CodeAttached)
 	}
-	n.status(id, TaskFinished)
+	n.status(id, fsmpb.TaskFinished)
 	n.wantRun("a", maxGenerations, CodeSucceeded)
 	n.wantRun("a", 0, CodeOK)
 }
@@ -348,7 +352,7 @@ func TestEarlierCommandSetsKeepNoRunsOutcomesOrAnswers(t *testing.T) {
 	n.wantRun("a", 0, CodeOK)
 	stamp := n.stamp()
 	stamp.Answer = &fsmpb.Answer{Id: []byte("id")}
-	assert.Equal(t, "code", Code(n.stamped(NumberSubmitDriver, stamp, namedRun("a", 0)).Code), CodeOK)
+	assert.Equal(t, "code", Code(n.stamped(fsmpb.NumberSubmitDriver, stamp, namedRun("a", 0)).Code), CodeOK)
 	n.finish(3)
 	assert.Equal(t, "new records", n.s.records.memoRecords()+n.s.records.namedRuns.Len(), 0)
 }
@@ -358,8 +362,8 @@ func TestARetryLeavesTheFailedTryInAFullHistory(t *testing.T) {
 	n.policy(func(p *Policy) { p.RetainedDrivers = 3 })
 	n.finish(3)
 	first := n.launch(n.wantRun("a", 0, CodeOK))
-	n.status(first, TaskFailed)
-	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	n.status(first, fsmpb.TaskFailed)
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), fsmpb.TaskFinished)
 	wantState(t, n.driver(first), DriverFailed)
 }
 
@@ -369,10 +373,10 @@ func TestASupersededDriverDoesNotCountEvenIfItSucceeds(t *testing.T) {
 	for generation, want := range []DriverState{DriverLaunching, DriverKilling} {
 		c := namedRun("a", uint64(generation))
 		c.Supersede = true
-		n.do(NumberSubmitDriver, c)
+		n.do(fsmpb.NumberSubmitDriver, c)
 		wantState(t, n.driver(old), want)
 	}
-	n.status(old, TaskFinished)
+	n.status(old, fsmpb.TaskFinished)
 	n.wantRun("a", 1, CodeOK)
 }
 
@@ -388,10 +392,10 @@ func TestARunFromBeforeTheUpgradeHasNoNameAndMatchesAnyJob(t *testing.T) {
 func TestAResubmissionGivesItsRunTheJobThatItRepeats(t *testing.T) {
 	n := subscribed(t)
 	first := n.launch(n.wantJob(namedJob("a", 0, 1, true), CodeOK, ""))
-	n.status(first, TaskFailed)
+	n.status(first, fsmpb.TaskFailed)
 	second := n.launch(n.wantJob(namedJob("a", 2, 2, true), CodeOK, ""))
-	n.status(second, TaskFailed)
-	third := n.ok(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}).DriverId
+	n.status(second, fsmpb.TaskFailed)
+	third := n.ok(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}).DriverId
 	n.wantJob(namedJob("a", 0, 2, true), CodeOtherJob, "command")
 	n.wantJob(namedJob("a", 1, 1, true), CodeAttached, "")
 	run := n.driver(third).NamedRun
@@ -407,10 +411,10 @@ func TestARepeatedRequestGetsTheSameDifferences(t *testing.T) {
 		id := n.launch(n.wantJob(first, CodeOK, ""))
 		stamp := n.stamp()
 		other.NamedRun.Job[namedrun.Files]++
-		n.stamped(NumberSubmitDriver, stamp, other)
-		n.status(id, TaskFailed) // a new request would now start a driver
+		n.stamped(fsmpb.NumberSubmitDriver, stamp, other)
+		n.status(id, fsmpb.TaskFailed) // a new request would now start a driver
 		n.restart()
-		r := n.stamped(NumberSubmitDriver, stamp, other)
+		r := n.stamped(fsmpb.NumberSubmitDriver, stamp, other)
 		wantCode(t, r.Code, want)
 		assert.Equal(t, "the driver and the differences", r.DriverId+" "+r.Message, id+" files")
 	}
@@ -419,7 +423,7 @@ func TestARepeatedRequestGetsTheSameDifferences(t *testing.T) {
 func TestTheSizeOfANamedRunIsLimited(t *testing.T) {
 	c := namedRun("a", 0)
 	c.NamedRun.Name = strings.Repeat("x", maxText)
-	wantCode(t, subscribed(t).do(NumberSubmitDriver, c).Code, CodeMalformed)
+	wantCode(t, subscribed(t).do(fsmpb.NumberSubmitDriver, c).Code, CodeMalformed)
 }
 
 func TestAReplacedDriverDoesNotNameAReplacementInAnotherPrivateQueue(t *testing.T) {
@@ -427,20 +431,20 @@ func TestAReplacedDriverDoesNotNameAReplacementInAnotherPrivateQueue(t *testing.
 	n.makePrivate("ann")
 	c := stream(true)
 	inFinance(c)
-	private := n.ok(NumberSubmitDriver, c).DriverId
+	private := n.ok(fsmpb.NumberSubmitDriver, c).DriverId
 	assert.Equal(t, "the public reason", n.driver(old).Reason, "replaced by a driver in a private queue")
-	next := n.ok(NumberSubmitDriver, c).DriverId
+	next := n.ok(fsmpb.NumberSubmitDriver, c).DriverId
 	assert.Equal(t, "the reason within the queue", n.driver(private).Reason, "replaced by "+next)
 }
 
 func TestARunDoesNotSupersedeTheDriverOfAnotherUser(t *testing.T) {
 	n := subscribed(t)
 	first := n.launch(n.wantRun("a", 0, CodeOK))
-	n.status(first, TaskFailed)
-	again := n.launch(n.ok(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first, User: "operator"}).DriverId)
+	n.status(first, fsmpb.TaskFailed)
+	again := n.launch(n.ok(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first, User: "operator"}).DriverId)
 	c := namedRun("a", 1)
 	c.Supersede = true
-	wantCode(t, n.do(NumberSubmitDriver, c).Code, CodeAttached)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, c).Code, CodeAttached)
 	wantState(t, n.driver(again), DriverLaunching)
 }
 
@@ -456,9 +460,9 @@ func TestARetryIsWhatANamedRunWouldAnswerWithAnEarlierDriver(t *testing.T) {
 	}
 	id := n.launch(n.wantRun("a", 0, CodeOK))
 	assert.Elements(t, "while it runs", retries(), []bool{true, true, false, false, false})
-	n.status(id, TaskFailed)
+	n.status(id, fsmpb.TaskFailed)
 	assert.Elements(t, "after a failure", retries(), make([]bool, 5))
-	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), fsmpb.TaskFinished)
 	assert.Elements(t, "after a success", retries(), []bool{true, false, false, false, false})
 }
 
@@ -466,7 +470,7 @@ func TestANamedRunNeedsExactlyOneGeneration(t *testing.T) {
 	for _, generations := range [][]uint64{nil, {1, 2}} {
 		c := namedRun("a", 0)
 		c.NamedRun.Generations = generations
-		wantCode(t, subscribed(t).do(NumberSubmitDriver, c).Code, CodeMalformed)
+		wantCode(t, subscribed(t).do(fsmpb.NumberSubmitDriver, c).Code, CodeMalformed)
 	}
 }
 

@@ -3,17 +3,15 @@ package fsm
 import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // This file decides what becomes of a driver whose agent is silent. Mesos then reports its task as TASK_UNREACHABLE, or
 // as TASK_UNKNOWN if the masters have lost their registry or have dropped the agent from it. The task may still be running.
 
-// unknownTaskWaitMs is how long a driver that does not have to wait still does so for an agent that Mesos does not know.
-// It is the time that a new master gives the agents in its registry, by default.
+// unknownTaskWaitMs is how long a driver waits for its agent after TASK_UNKNOWN, unless it must wait indefinitely; see
+// waitsForAgent. It is the time that a new master gives the agents in its registry, by default.
 const unknownTaskWaitMs = 10 * 60 * 1000
-
-// Silent reports whether the state means that Mesos has no contact with the task's agent, which may return with the task.
-func (s TaskState) Silent() bool { return s == TaskUnreachable || s == TaskUnknown }
 
 // AwaitsAgent reports whether the driver stays active although its agent is silent.
 func (d *Driver) AwaitsAgent() bool {
@@ -29,7 +27,7 @@ func (t *txn) waitsForAgent(d *Driver, a *Attempt, state TaskState) bool {
 		return false
 	case t.set >= commandset.SilentAgentsSince && (t.runsOnce(d) || (alwaysWait && d.State != DriverKilling)):
 		return true
-	case state == TaskUnreachable:
+	case state == fsmpb.TaskUnreachable:
 		return alwaysWait
 	case t.set < commandset.UnknownTasksSince:
 		return false
@@ -44,7 +42,7 @@ func (t *txn) waitsForAgent(d *Driver, a *Attempt, state TaskState) bool {
 func (t *txn) runsOnce(d *Driver) bool {
 	if d.scheduled() {
 		s, found := t.records.schedules.Get(d.Run.Schedule)
-		return found && s.Overlap != OverlapAllow
+		return found && s.Overlap != schedule.OverlapAllow
 	}
 	return d.NamedRun != nil || (d.Exclusive && (!d.Supervise || d.State == DriverKilling))
 }
@@ -57,8 +55,8 @@ func (t *txn) runsOnce(d *Driver) bool {
 // would answer a reconciliation with TASK_GONE.
 func (t *txn) followEarlierTask(next *Driver, a *Attempt, st *Status) *Attempt {
 	switch {
-	case reusesUnreachableID(st) && t.waitsForAgent(next, a, TaskUnreachable):
-		st.State, st.AgentId = int32(TaskUnreachable), ""
+	case reusesUnreachableID(st) && t.waitsForAgent(next, a, fsmpb.TaskUnreachable):
+		st.State, st.AgentId = int32(fsmpb.TaskUnreachable), ""
 		return t.adoptedAttempt(next, a.Number, st)
 	case a.Restored && a.AgentID == "" && TaskState(st.State).Alive():
 		next.Unconfirmed = true // the master lists the task again
@@ -80,7 +78,7 @@ func (t *txn) giveUp(d *Driver, c *fsmpb.KillDriver) *fsmpb.Result {
 	a.EndedMs, a.UnknownClockMs = t.timeMs, 0
 	next.Attempts = killing.withAttempt(len(killing.Attempts)-1, &a)
 	next.Reason = clip(killing.Reason + "; given up while its agent was silent")
-	t.recordEvent(&ClusterEvent{What: JournalDriverKilled, Subject: d.ID, User: c.User})
+	t.recordEvent(&ClusterEvent{What: fsmpb.JournalDriverKilled, Subject: d.ID, User: c.User})
 	if r := t.fireDriverWith(killing, &next, driverEvent{name: EventLost, taskID: a.TaskID}); r != nil {
 		return r
 	}

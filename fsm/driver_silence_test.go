@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) giveUp(id string) *fsmpb.Result {
-	return n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "killed on request", GiveUp: true})
+	return n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "killed on request", GiveUp: true})
 }
 
 // silence reports a state for a task twice, a day apart.
@@ -47,15 +48,15 @@ func TestWhichDriversWaitForASilentAgent(t *testing.T) {
 		"named and supervised":    {submit(named, supervised), DriverRunning, DriverKilling},
 		"replacing":               {submit(replacing), DriverRunning, DriverKilling},
 		"a stream that replaces":  {submit(replacing, supervised), DriverRetrying, DriverKilling},
-		"forbids overlaps":        {run(OverlapForbid), DriverRunning, DriverKilling},
-		"replaces an earlier run": {run(OverlapReplace), DriverRunning, DriverKilling},
-		"allows overlaps":         {run(OverlapAllow), DriverLost, DriverKilled},
+		"forbids overlaps":        {run(schedule.OverlapForbid), DriverRunning, DriverKilling},
+		"replaces an earlier run": {run(schedule.OverlapReplace), DriverRunning, DriverKilling},
+		"allows overlaps":         {run(schedule.OverlapAllow), DriverLost, DriverKilled},
 	} {
-		for _, state := range []TaskState{TaskUnreachable, TaskUnknown} {
+		for _, state := range []TaskState{fsmpb.TaskUnreachable, fsmpb.TaskUnknown} {
 			for kill, want := range map[bool]DriverState{false: c.running, true: c.killed} {
 				n := subscribed(t)
 				id := c.start(n)
-				n.status(n.launch(id), TaskRunning)
+				n.status(n.launch(id), fsmpb.TaskRunning)
 				if kill {
 					n.kill(id)
 				}
@@ -72,17 +73,17 @@ func TestThePolicyToWaitHasNoTimeLimit(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.WaitForUnreachable = true })
 	id := n.in(DriverRunning, true)
-	n.silence(id, TaskUnknown)
+	n.silence(id, fsmpb.TaskUnknown)
 	wantState(t, n.driver(id), DriverRunning)
 }
 
 func TestAReplacementStartsWhenTheSilenceEnds(t *testing.T) {
-	for want, end := range map[DriverState]TaskState{DriverFinished: TaskFinished, DriverKilled: TaskGoneByOperator} {
+	for want, end := range map[DriverState]TaskState{DriverFinished: fsmpb.TaskFinished, DriverKilled: fsmpb.TaskGoneByOperator} {
 		n := subscribed(t)
 		old := n.deploy()
-		n.status(n.launch(old), TaskRunning)
+		n.status(n.launch(old), fsmpb.TaskRunning)
 		replacement := n.deploy()
-		n.silence(old, TaskUnreachable)
+		n.silence(old, fsmpb.TaskUnreachable)
 		assert.Equal(t, "the replacement waits", n.driver(replacement).Replacing, true)
 		n.status(old, end)
 		wantState(t, n.driver(old), want)
@@ -92,14 +93,14 @@ func TestAReplacementStartsWhenTheSilenceEnds(t *testing.T) {
 
 func TestOnlyADriverOnASilentAgentCanBeGivenUp(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapQueue)
+	n.scheduled("s", schedule.OverlapQueue)
 	id := n.advance("s")
 	wantCode(t, n.giveUp(id).Code, CodeConflict)
-	n.status(n.launch(id), TaskRunning)
+	n.status(n.launch(id), fsmpb.TaskRunning)
 	wantCode(t, n.giveUp(id).Code, CodeConflict)
 	wantState(t, n.driver(id), DriverRunning)
 
-	n.status(id, TaskUnreachable)
+	n.status(id, fsmpb.TaskUnreachable)
 	assert.Equal(t, "the next run during the silence", n.advance("s"), "")
 	n.s = restored(t, snapshot(t, n.s))
 	wantCode(t, n.giveUp(id).Code, CodeOK)
@@ -109,15 +110,15 @@ func TestOnlyADriverOnASilentAgentCanBeGivenUp(t *testing.T) {
 	assert.Equal(t, "the attempt has ended", d.Current().EndedMs != 0, true)
 	assert.Equal(t, "runs", len(n.schedule("s").Runs), 2)
 	wantCode(t, n.giveUp(id).Code, CodeTerminated)
-	assert.Equal(t, "the returning task is killed", n.status(id, TaskRunning).Kill, true)
+	assert.Equal(t, "the returning task is killed", n.status(id, fsmpb.TaskRunning).Kill, true)
 	checkInvariants(t, n.s)
 }
 
 func TestBeforeCommandSet13ANamedRunIsLostWithItsAgent(t *testing.T) {
 	n := subscribed(t)
 	n.set = 12
-	id := n.ok(NumberSubmitDriver, namedRun("a", 1)).DriverId
-	n.status(n.launch(id), TaskUnreachable)
+	id := n.ok(fsmpb.NumberSubmitDriver, namedRun("a", 1)).DriverId
+	n.status(n.launch(id), fsmpb.TaskUnreachable)
 	wantState(t, n.driver(id), DriverLost)
 }
 
@@ -125,9 +126,10 @@ func TestANamedRunWaitsForTheUnreachableTaskThatHasItsID(t *testing.T) {
 	rejected := func(set uint32) (*node, string) {
 		n := subscribed(t)
 		n.set = set
-		id := n.ok(NumberSubmitDriver, namedRun("a", 1)).DriverId
-		st := &Status{TaskId: n.launch(id), AgentId: "new", State: int32(TaskError), Message: "Task reuses the ID of an unreachable task: " + id}
-		n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{st}})
+		id := n.ok(fsmpb.NumberSubmitDriver, namedRun("a", 1)).DriverId
+		st := &Status{TaskId: n.launch(id), AgentId: "new", State: int32(fsmpb.TaskError),
+			Message: "Task reuses the ID of an unreachable task: " + id}
+		n.ok(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{st}})
 		return n, id
 	}
 	n, id := rejected(12)
@@ -137,8 +139,9 @@ func TestANamedRunWaitsForTheUnreachableTaskThatHasItsID(t *testing.T) {
 	assert.Equal(t, "waits", n.driver(id).AwaitsAgent(), true)
 	assert.Equal(t, "the agent to reconcile with", n.driver(id).Current().AgentID, "")
 	n.s = restored(t, snapshot(t, n.s))
-	n.silence(id, TaskUnknown)
-	r := n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: id, AgentId: "old", State: int32(TaskRunning)}}})
+	n.silence(id, fsmpb.TaskUnknown)
+	r := n.ok(fsmpb.NumberRecordStatuses,
+		&fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: id, AgentId: "old", State: int32(fsmpb.TaskRunning)}}})
 	assert.Equal(t, "the returning task is killed", r.Statuses[0].Kill, false)
 	wantState(t, n.driver(id), DriverRunning)
 	assert.Equal(t, "the agent that has returned", n.driver(id).Current().AgentID, "old")
@@ -146,5 +149,5 @@ func TestANamedRunWaitsForTheUnreachableTaskThatHasItsID(t *testing.T) {
 
 	n, id = rejected(13)
 	wantCode(t, n.giveUp(id).Code, CodeOK)
-	assert.Equal(t, "the task is killed once given up", n.status(id, TaskRunning).Kill, true)
+	assert.Equal(t, "the task is killed once given up", n.status(id, fsmpb.TaskRunning).Kill, true)
 }

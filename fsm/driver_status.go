@@ -29,7 +29,7 @@ func applyRecordStatuses(t *txn, c *fsmpb.RecordStatuses) *fsmpb.Result {
 // duplicates and updates that arrive late.
 func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 	state := TaskState(st.State)
-	if !state.known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
+	if !state.Known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
 		return &fsmpb.StatusResult{Code: uint32(CodeMalformed)}
 	}
 	st.Message = clip(st.Message)
@@ -50,11 +50,11 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 	if len(st.Uuid) > 0 && a.Last != nil && bytes.Equal(a.Last.Uuid, st.Uuid) {
 		return &fsmpb.StatusResult{Code: uint32(CodeDuplicate), DriverId: d.ID, Kill: !current && state.Alive()}
 	}
-	if a.Last != nil && TaskState(a.Last.State).final() && !state.final() {
+	if a.Last != nil && TaskState(a.Last.State).Final() && !state.Final() {
 		// A late update from before the attempt ended needs no kill. But a launch that Mesos has rejected sends no
 		// updates, so in that case the update is from another task with the same id, which was launched after the
 		// restored backup was made.
-		otherTask := TaskState(a.Last.State) == TaskError && t.set >= commandset.RejectedLaunchSince
+		otherTask := TaskState(a.Last.State) == fsmpb.TaskError && t.set >= commandset.RejectedLaunchSince
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: otherTask && state.Alive(), DriverId: d.ID}
 	}
 	next := *d
@@ -67,7 +67,7 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		t.updateSilently(d, &next)
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive(), DriverId: d.ID}
 	}
-	if state.Alive() || state == TaskFinished || state == TaskFailed || state == TaskKilled || state == TaskError {
+	if state.Alive() || state.Final() {
 		next.Run.Uncertain = false // Mesos knows the task
 	}
 	event := t.eventOf(d, a, st)
@@ -89,14 +89,14 @@ func (t *txn) attemptAfter(a *Attempt, st *Status, waits bool) *Attempt {
 	next := *a
 	next.Last = st
 	state := TaskState(st.State)
-	if state.Alive() && state != TaskStaging && next.StartedMs == 0 {
+	if state.Alive() && state != fsmpb.TaskStaging && next.StartedMs == 0 {
 		next.StartedMs, next.StartedClockMs = t.timeMs, t.clockMs
 	}
 	if !state.Alive() && next.EndedMs == 0 && !waits {
 		next.EndedMs = t.timeMs
 	}
 	next.UnknownClockMs = 0
-	if waits && state == TaskUnknown {
+	if waits && state == fsmpb.TaskUnknown {
 		next.UnknownClockMs = cmp.Or(a.UnknownClockMs, t.clockMs)
 	}
 	return &next
@@ -129,7 +129,7 @@ func applyRecordFailure(t *txn, c *fsmpb.RecordFailure) *fsmpb.Result {
 		return refuse(CodeIllegal, "task %s has not failed", c.TaskId)
 	}
 	explained := *a
-	explained.Failure = &Failure{Reason: Clip(c.Failure.Reason, maxFailureText), Stderr: Clip(c.Failure.Stderr, maxFailureText)}
+	explained.Failure = &Failure{Reason: fsmpb.Clip(c.Failure.Reason, maxFailureText), Stderr: fsmpb.Clip(c.Failure.Stderr, maxFailureText)}
 	next := *d
 	next.Attempts = d.withAttempt(i, &explained)
 	if t.set >= commandset.FailureReasonsSince {

@@ -14,10 +14,10 @@ import (
 )
 
 var taskStates = map[string]TaskState{
-	"STARTING": TaskStarting, "RUNNING": TaskRunning, "FINISHED": TaskFinished, "FAILED": TaskFailed,
-	"KILLED": TaskKilled, "LOST": TaskLost, "STAGING": TaskStaging, "ERROR": TaskError, "KILLING": TaskKilling,
-	"DROPPED": TaskDropped, "UNREACHABLE": TaskUnreachable, "GONE": TaskGone,
-	"GONE_BY_OPERATOR": TaskGoneByOperator, "UNKNOWN": TaskUnknown,
+	"STARTING": fsmpb.TaskStarting, "RUNNING": fsmpb.TaskRunning, "FINISHED": fsmpb.TaskFinished, "FAILED": fsmpb.TaskFailed,
+	"KILLED": fsmpb.TaskKilled, "LOST": fsmpb.TaskLost, "STAGING": fsmpb.TaskStaging, "ERROR": fsmpb.TaskError, "KILLING": fsmpb.TaskKilling,
+	"DROPPED": fsmpb.TaskDropped, "UNREACHABLE": fsmpb.TaskUnreachable, "GONE": fsmpb.TaskGone,
+	"GONE_BY_OPERATOR": fsmpb.TaskGoneByOperator, "UNKNOWN": fsmpb.TaskUnknown,
 }
 
 // The expected result of a status of the current attempt, written by hand. There
@@ -83,9 +83,9 @@ func TestAStatusOfTheCurrentAttemptMovesItsDriver(t *testing.T) {
 func variantReason(variant string) func(*Status) {
 	switch variant {
 	case "reconciliation":
-		return reason(ReasonReconciliation)
+		return reason(reasonReconciliation)
 	case "invalid_offers":
-		return reason(ReasonInvalidOffers)
+		return reason(reasonInvalidOffers)
 	case "other":
 		return reason(1)
 	}
@@ -110,17 +110,17 @@ func checkEnded(t *testing.T, d *Driver, state TaskState) {
 }
 
 func TestAStatusOfAnotherAttemptIsRecordedAndNeverActedOn(t *testing.T) {
-	final := []TaskState{TaskFinished, TaskFailed, TaskKilled, TaskError} // a task can't come back from these
+	final := []TaskState{fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskKilled, fsmpb.TaskError} // a task can't come back from these
 	for _, c := range []struct {
 		end TaskState // of the first attempt
 		now DriverState
 	}{
-		{TaskFailed, DriverRetrying},
-		{TaskFailed, DriverLaunching},
-		{TaskUnreachable, DriverRunning},
-		{TaskDropped, DriverQueued},
-		{TaskFinished, DriverFinished},
-		{TaskUnreachable, DriverLost},
+		{fsmpb.TaskFailed, DriverRetrying},
+		{fsmpb.TaskFailed, DriverLaunching},
+		{fsmpb.TaskUnreachable, DriverRunning},
+		{fsmpb.TaskDropped, DriverQueued},
+		{fsmpb.TaskFinished, DriverFinished},
+		{fsmpb.TaskUnreachable, DriverLost},
 	} {
 		for name, state := range taskStates {
 			t.Run(fmt.Sprintf("%s_after_%d_while_%s", name, c.end, c.now), func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestAStatusOfAnotherAttemptIsRecordedAndNeverActedOn(t *testing.T) {
 					n.launch(id)
 				}
 				if c.now == DriverRunning {
-					n.status(TaskID(id, 1), TaskRunning)
+					n.status(TaskID(id, 1), fsmpb.TaskRunning)
 				}
 				before, number := n.driver(id), n.s.View().NextChange()
 				wantState(t, before, c.now)
@@ -167,8 +167,8 @@ func TestATaskThatRunsAlthoughItsLaunchWasRejectedIsKilled(t *testing.T) {
 		n := subscribed(t)
 		n.set = set
 		task := n.launch(n.submit(nil))
-		n.status(task, TaskError)
-		assert.Equal(t, fmt.Sprint("Kill with command set ", set), n.status(task, TaskRunning).Kill, want)
+		n.status(task, fsmpb.TaskError)
+		assert.Equal(t, fmt.Sprint("Kill with command set ", set), n.status(task, fsmpb.TaskRunning).Kill, want)
 	}
 }
 
@@ -181,16 +181,16 @@ func TestAStatusOfAnUnknownAttemptKillsOnlyALiveTask(t *testing.T) {
 		want       Code
 		kill       bool
 	}{
-		{"attempt that the state never made, alive", id + "-retry-7", TaskRunning, CodeStale, true},
-		{"attempt that the state never made, ended", id + "-retry-7", TaskFailed, CodeStale, false},
-		{"driver that was never launched", id, TaskRunning, CodeStale, true},
-		{"unknown driver", "nobody", TaskRunning, CodeUnknownTask, false},
-		{"unknown driver, later attempt", "nobody-retry-1", TaskFailed, CodeUnknownTask, false},
-		{"no task id", "", TaskRunning, CodeUnknownTask, false},
-		{"bare suffix", "-retry-1", TaskRunning, CodeUnknownTask, false},
+		{"attempt that the state never made, alive", id + "-retry-7", fsmpb.TaskRunning, CodeStale, true},
+		{"attempt that the state never made, ended", id + "-retry-7", fsmpb.TaskFailed, CodeStale, false},
+		{"driver that was never launched", id, fsmpb.TaskRunning, CodeStale, true},
+		{"unknown driver", "nobody", fsmpb.TaskRunning, CodeUnknownTask, false},
+		{"unknown driver, later attempt", "nobody-retry-1", fsmpb.TaskFailed, CodeUnknownTask, false},
+		{"no task id", "", fsmpb.TaskRunning, CodeUnknownTask, false},
+		{"bare suffix", "-retry-1", fsmpb.TaskRunning, CodeUnknownTask, false},
 		{"task state of the future", id, 14, CodeMalformed, false},
 		{"negative task state", id, -1, CodeMalformed, false},
-		{"task id without end", strings.Repeat("x", maxText+1), TaskRunning, CodeMalformed, false},
+		{"task id without end", strings.Repeat("x", maxText+1), fsmpb.TaskRunning, CodeMalformed, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := n.status(c.task, c.state)
@@ -207,22 +207,22 @@ func TestARepeatedStatusIsADuplicate(t *testing.T) {
 	id := n.submit(supervised)
 	task := n.launch(id)
 	uuid := func(u string) func(*Status) { return func(st *Status) { st.Uuid = []byte(u) } }
-	wantCode(t, n.status(task, TaskRunning, uuid("1")).Code, CodeOK)
-	wantCode(t, n.status(task, TaskRunning, uuid("1")).Code, CodeDuplicate)
-	wantCode(t, n.status(task, TaskRunning, uuid("2")).Code, CodeOK)
-	wantCode(t, n.status(task, TaskFailed, uuid("3")).Code, CodeOK)
-	wantCode(t, n.status(task, TaskFailed, uuid("3")).Code, CodeDuplicate)
+	wantCode(t, n.status(task, fsmpb.TaskRunning, uuid("1")).Code, CodeOK)
+	wantCode(t, n.status(task, fsmpb.TaskRunning, uuid("1")).Code, CodeDuplicate)
+	wantCode(t, n.status(task, fsmpb.TaskRunning, uuid("2")).Code, CodeOK)
+	wantCode(t, n.status(task, fsmpb.TaskFailed, uuid("3")).Code, CodeOK)
+	wantCode(t, n.status(task, fsmpb.TaskFailed, uuid("3")).Code, CodeDuplicate)
 	if d := n.driver(id); d.Retries != 1 {
 		t.Errorf("%d retries after a duplicate status, want 1", d.Retries)
 	}
 	old := n.launch(id)
-	n.status(old, TaskLost)
+	n.status(old, fsmpb.TaskLost)
 	n.launch(id)
-	n.status(old, TaskRunning, uuid("4"))
-	if r := n.status(old, TaskRunning, uuid("4")); Code(r.Code) != CodeDuplicate || !r.Kill {
+	n.status(old, fsmpb.TaskRunning, uuid("4"))
+	if r := n.status(old, fsmpb.TaskRunning, uuid("4")); Code(r.Code) != CodeDuplicate || !r.Kill {
 		t.Errorf("duplicate of an old attempt that runs: %v, want it killed", r)
 	}
-	wantCode(t, n.status(old, TaskRunning).Code, CodeStale) // without a uuid it comes from reconciliation and is never a duplicate
+	wantCode(t, n.status(old, fsmpb.TaskRunning).Code, CodeStale) // without a uuid it comes from reconciliation and is never a duplicate
 }
 
 func TestTheBackOffDoublesUpToItsLimit(t *testing.T) {
@@ -243,7 +243,7 @@ func TestTheBackOffDoublesUpToItsLimit(t *testing.T) {
 			var waits []int32
 			for i := range 40 {
 				n.now += 100_000
-				n.status(n.launch(id), TaskFailed)
+				n.status(n.launch(id), fsmpb.TaskFailed)
 				d := n.driver(id)
 				waits = append(waits, d.WaitSeconds)
 				if d.NotBeforeMs != n.now+int64(d.WaitSeconds)*1000 || d.Retries != int32(i+1) {
@@ -269,10 +269,10 @@ func TestRetriesEndAtTheLimit(t *testing.T) {
 			n.policy(func(p *Policy) { p.MaxRetries = c.policy })
 			id := n.submit(func(s *fsmpb.SubmitDriver) { s.Supervise, s.MaxRetries = true, c.driver })
 			for range c.tries {
-				n.status(n.launch(id), TaskFailed)
+				n.status(n.launch(id), fsmpb.TaskFailed)
 				wantState(t, n.driver(id), DriverRetrying)
 			}
-			n.status(n.launch(id), TaskFailed, func(st *Status) { st.Message = "boom" })
+			n.status(n.launch(id), fsmpb.TaskFailed, func(st *Status) { st.Message = "boom" })
 			d := n.driver(id)
 			wantState(t, d, DriverFailed)
 			if want := fmt.Sprintf("gave up after %d retries: boom", c.tries); d.Reason != want {
@@ -285,7 +285,7 @@ func TestRetriesEndAtTheLimit(t *testing.T) {
 		n.policy(func(p *Policy) { p.MaxRetries = 1 })
 		id := n.submit(func(s *fsmpb.SubmitDriver) { s.Supervise, s.MaxRetries = true, -1 })
 		for range 10 {
-			n.status(n.launch(id), TaskFailed)
+			n.status(n.launch(id), fsmpb.TaskFailed)
 			wantState(t, n.driver(id), DriverRetrying)
 		}
 	})
@@ -297,9 +297,9 @@ func TestALongHealthyRunResetsTheBackOff(t *testing.T) {
 	id := n.submit(supervised)
 	fail := func(after int64) *Driver {
 		task := n.launch(id)
-		n.status(task, TaskRunning)
+		n.status(task, fsmpb.TaskRunning)
 		n.now += after
-		n.status(task, TaskFailed)
+		n.status(task, fsmpb.TaskFailed)
 		return n.driver(id)
 	}
 	for range 3 {
@@ -323,19 +323,19 @@ func TestAnUnknownTaskEndsOnlyAfterItsWait(t *testing.T) {
 		n := subscribed(t)
 		id := n.in(state, false)
 		reconciled := variantReason("reconciliation")
-		n.status(id, TaskUnknown, reconciled)
+		n.status(id, fsmpb.TaskUnknown, reconciled)
 		n.restart()
 		n.now += (9 * time.Minute).Milliseconds()
-		n.status(id, TaskUnknown, reconciled)
+		n.status(id, fsmpb.TaskUnknown, reconciled)
 		wantState(t, n.driver(id), state)
 		n.now += time.Minute.Milliseconds()
-		n.status(id, TaskUnknown, reconciled)
+		n.status(id, fsmpb.TaskUnknown, reconciled)
 		wantState(t, n.driver(id), DriverLost)
-		checkEnded(t, n.driver(id), TaskUnknown)
+		checkEnded(t, n.driver(id), fsmpb.TaskUnknown)
 
 		n.set = 11
 		id = n.in(state, false)
-		n.status(id, TaskUnknown, reconciled)
+		n.status(id, fsmpb.TaskUnknown, reconciled)
 		wantState(t, n.driver(id), DriverLost)
 		assert.Equal(t, "what release 0.8.0 cannot store", n.driver(id).Current().UnknownClockMs, 0)
 	}
@@ -347,23 +347,23 @@ func TestBeforeCommandSet13AReplacementWaitsForAnUnknownTaskOnlyIfThePolicyIsToW
 		n.set = 12
 		n.policy(func(p *Policy) { p.WaitForUnreachable = wait })
 		old := n.deploy()
-		n.status(n.launch(old), TaskRunning)
+		n.status(n.launch(old), fsmpb.TaskRunning)
 		replacement := n.deploy()
-		n.status(old, TaskUnknown)
+		n.status(old, fsmpb.TaskUnknown)
 		assert.Equal(t, "the replacement waits", n.driver(replacement).Replacing, wait)
 		n.now += unknownTaskWaitMs
-		n.status(old, TaskUnknown)
+		n.status(old, fsmpb.TaskUnknown)
 		assert.Equal(t, "the replacement waits after ten minutes", n.driver(replacement).Replacing, false)
 
 		plain := n.in(DriverKilling, false)
-		n.status(plain, TaskUnknown)
+		n.status(plain, fsmpb.TaskUnknown)
 		wantState(t, n.driver(plain), DriverKilled)
 
 		run := &fsmpb.NamedRun{Key: make([]byte, 16), Generations: []uint64{1}}
 		named := n.submit(func(c *fsmpb.SubmitDriver) { c.NamedRun = run })
-		n.status(n.launch(named), TaskRunning)
+		n.status(n.launch(named), fsmpb.TaskRunning)
 		n.kill(named)
-		n.status(named, TaskUnknown)
+		n.status(named, fsmpb.TaskUnknown)
 		assert.Equal(t, "a named run waits", n.driver(named).State == DriverKilling, wait)
 	}
 }
@@ -371,10 +371,10 @@ func TestBeforeCommandSet13AReplacementWaitsForAnUnknownTaskOnlyIfThePolicyIsToW
 func TestTheWaitForAnUnknownTaskBeginsAgainAfterARecovery(t *testing.T) {
 	n := subscribed(t)
 	id := n.in(DriverRunning, false)
-	n.status(id, TaskUnknown)
+	n.status(id, fsmpb.TaskUnknown)
 	n.now += unknownTaskWaitMs
 	n.s.Recover(time.UnixMilli(n.now))
-	n.status(id, TaskUnknown)
+	n.status(id, fsmpb.TaskUnknown)
 	wantState(t, n.driver(id), DriverRunning)
 }
 
@@ -389,9 +389,9 @@ func TestOnlyTaskStatesInRetryOnAreRetried(t *testing.T) {
 			end := func(s TaskState) DriverState {
 				id := n.submit(supervised)
 				task := n.launch(id)
-				n.status(task, TaskRunning)
+				n.status(task, fsmpb.TaskRunning)
 				n.status(task, s)
-				if s == TaskUnknown {
+				if s == fsmpb.TaskUnknown {
 					n.now += unknownTaskWaitMs
 					n.status(task, s)
 				}
@@ -414,7 +414,7 @@ func TestDroppedLaunchesBackOffAndKeepTheirPlace(t *testing.T) {
 	first, second := n.submit(nil), n.submit(nil)
 	last := int64(0)
 	for i := range 30 {
-		n.status(n.launch(first), TaskDropped)
+		n.status(n.launch(first), fsmpb.TaskDropped)
 		d := n.driver(first)
 		wantState(t, d, DriverQueued)
 		wait := d.NotBeforeMs - n.now
@@ -427,7 +427,7 @@ func TestDroppedLaunchesBackOffAndKeepTheirPlace(t *testing.T) {
 	if got := waitingIDs(n.s); got[0] != first || got[1] != second {
 		t.Errorf("queue is %v, want [%s %s]", got, first, second)
 	}
-	n.status(n.launch(first), TaskRunning)
+	n.status(n.launch(first), fsmpb.TaskRunning)
 	if d := n.driver(first); d.Drops != 0 {
 		t.Errorf("%d drops counted after a start, want 0", d.Drops)
 	}
@@ -438,14 +438,14 @@ func TestAnUnreachableDriverKeepsRunningIfThePolicyIsToWait(t *testing.T) {
 	n.policy(func(p *Policy) { p.WaitForUnreachable = true })
 	id := n.submit(supervised)
 	task := n.launch(id)
-	n.status(task, TaskRunning)
-	n.status(task, TaskUnreachable)
+	n.status(task, fsmpb.TaskRunning)
+	n.status(task, fsmpb.TaskUnreachable)
 	if d := n.driver(id); d.State != DriverRunning || d.Current().EndedMs != 0 {
 		t.Fatalf("the driver is %s with EndedMs %d, want RUNNING and 0", d.State, d.Current().EndedMs)
 	}
-	n.status(task, TaskRunning)
-	n.status(task, TaskUnreachable)
-	n.status(task, TaskGone)
+	n.status(task, fsmpb.TaskRunning)
+	n.status(task, fsmpb.TaskUnreachable)
+	n.status(task, fsmpb.TaskGone)
 	wantState(t, n.driver(id), DriverRetrying)
 }
 
@@ -453,11 +453,11 @@ func TestAnEndedDriverHasTheReasonOfItsFinalStatus(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(supervised)
 	n.launch(id)
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkRemove})
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkReset})
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw2"})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkRemove})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkReset})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw2"})
 	task := n.launch(id)
-	n.status(task, TaskError, func(st *Status) { st.Message = "bad command" })
+	n.status(task, fsmpb.TaskError, func(st *Status) { st.Message = "bad command" })
 	if d := n.driver(id); d.Reason != "bad command" {
 		t.Errorf("reason %q, want %q", d.Reason, "bad command")
 	}
@@ -467,7 +467,7 @@ func TestALongMessageIsTruncatedBetweenCharacters(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
 	task := n.launch(id)
-	n.status(task, TaskFailed, func(st *Status) { st.Message = "x" + strings.Repeat("ü", maxText) })
+	n.status(task, fsmpb.TaskFailed, func(st *Status) { st.Message = "x" + strings.Repeat("ü", maxText) })
 	got := n.driver(id).Current().Last.Message
 	if len(got) != maxText-1 || got != "x"+strings.Repeat("ü", (maxText-1)/2) {
 		t.Errorf("message of %d bytes, want the first %d", len(got), maxText-1)
@@ -489,8 +489,8 @@ func TestADriverWhoseTaskIDBelongsToAnUnreachableTaskIsLostOrRetried(t *testing.
 		n.set = c.set
 		id := n.submit(func(s *fsmpb.SubmitDriver) { s.Supervise = c.supervise })
 		task := n.launch(id)
-		rejection := &Status{TaskId: task, State: int32(TaskError), Message: "Task reuses the ID of an unreachable task: " + task}
-		n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{rejection}})
+		rejection := &Status{TaskId: task, State: int32(fsmpb.TaskError), Message: "Task reuses the ID of an unreachable task: " + task}
+		n.ok(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{rejection}})
 		d, _ := n.s.View().Driver(id)
 		assert.Equal(t, fmt.Sprintf("the state with command set %d and supervise=%t", c.set, c.supervise), d.State, c.want)
 	}
@@ -498,7 +498,7 @@ func TestADriverWhoseTaskIDBelongsToAnUnreachableTaskIsLostOrRetried(t *testing.
 
 func (n *node) failure(task, reason string) {
 	n.t.Helper()
-	n.ok(NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &Failure{Reason: reason, Stderr: reason + "\n\tat Main"}})
+	n.ok(fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &Failure{Reason: reason, Stderr: reason + "\n\tat Main"}})
 }
 
 func TestAFailureIsAddedToItsAttempt(t *testing.T) {
@@ -507,7 +507,7 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 	for attempt := range uint32(5) {
 		n.now += 60_000
 		task := n.launch(id)
-		n.status(task, TaskFailed)
+		n.status(task, fsmpb.TaskFailed)
 		next := n.s.View().NextChange()
 		n.failure(task, strings.Repeat("x", maxFailureText+1))
 		changes, _, _ := n.s.Feed().Since(next, 0)
@@ -540,12 +540,12 @@ func TestAFailureIsRecordedOnlyForAnEndedAttempt(t *testing.T) {
 		"unknown attempt": {id + "-retry-9", &Failure{}, CodeIllegal},
 		"running":         {task, &Failure{}, CodeIllegal},
 	} {
-		if r := n.do(NumberRecordFailure, &fsmpb.RecordFailure{TaskId: c.task, Failure: c.f}); Code(r.Code) != c.want {
+		if r := n.do(fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: c.task, Failure: c.f}); Code(r.Code) != c.want {
 			t.Errorf("%s: %v, want %v", name, r, c.want)
 		}
 	}
-	n.status(task, TaskFailed)
-	if r := n.do(NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task}); Code(r.Code) != CodeIllegal {
+	n.status(task, fsmpb.TaskFailed)
+	if r := n.do(fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task}); Code(r.Code) != CodeIllegal {
 		t.Errorf("nothing: %v, want %v", r, CodeIllegal)
 	}
 }
@@ -558,7 +558,7 @@ func TestEveryFailedAttemptKeepsItsReason(t *testing.T) {
 		for range 13 {
 			n.now += 120_000
 			task := n.launch(id)
-			n.status(task, TaskFailed)
+			n.status(task, fsmpb.TaskFailed)
 			n.failure(task, task)
 		}
 		n.restart()
@@ -573,10 +573,10 @@ func TestEveryFailedAttemptKeepsItsReason(t *testing.T) {
 }
 
 func TestOnlyALiveTaskWithTheIDOfARejectedLaunchIsKilled(t *testing.T) {
-	for state, kill := range map[TaskState]bool{TaskRunning: true, TaskUnreachable: false} {
+	for state, kill := range map[TaskState]bool{fsmpb.TaskRunning: true, fsmpb.TaskUnreachable: false} {
 		n := subscribed(t)
 		task := n.launch(n.submit(nil))
-		n.status(task, TaskError)
+		n.status(task, fsmpb.TaskError)
 		assert.Equal(t, fmt.Sprint("kill after ", state), n.status(task, state).Kill, kill)
 	}
 }
@@ -587,7 +587,8 @@ func TestTheNextAttemptIsDueInLogTime(t *testing.T) {
 	for _, step := range []struct {
 		end    TaskState
 		waitMs int64
-	}{{TaskDropped, 50}, {TaskDropped, 100}, {TaskDropped, 200}, {TaskFailed, 1000}, {TaskDropped, 50}, {TaskFailed, 2000}} {
+	}{{fsmpb.TaskDropped, 50}, {fsmpb.TaskDropped, 100}, {fsmpb.TaskDropped, 200}, {fsmpb.TaskFailed, 1000}, {fsmpb.TaskDropped,
+		50}, {fsmpb.TaskFailed, 2000}} {
 		n.now += 10_000
 		n.status(n.launch(id), step.end)
 		assert.Equal(t, "the wait", n.driver(id).DueMs-n.logMs(), step.waitMs)
@@ -602,10 +603,11 @@ func TestAClockJumpDoesNotCountAsAHealthyRun(t *testing.T) {
 	n.policy(func(p *Policy) { p.BackoffResetMs, p.MaxRetries = 60_000, 1 })
 	id := n.in(DriverRetrying, true)
 	task := n.launch(id)
-	n.status(task, TaskRunning)
+	n.status(task, fsmpb.TaskRunning)
 	stamp := n.stamp()
 	stamp.TimeMs += 120_000
-	entry, err := Encode(NumberRecordStatuses, stamp, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: task, State: int32(TaskFailed)}}})
+	entry, err := Encode(fsmpb.NumberRecordStatuses, stamp,
+		&fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: task, State: int32(fsmpb.TaskFailed)}}})
 	assert.NoError(t, err)
 	n.raw(StampClock(entry, n.logMs()+1000, n.set))
 	wantState(t, n.driver(id), DriverFailed)
@@ -614,8 +616,8 @@ func TestAClockJumpDoesNotCountAsAHealthyRun(t *testing.T) {
 func TestALateStatusDoesNotMoveTheEndOfAnAttempt(t *testing.T) {
 	n := subscribed(t)
 	id := n.in(DriverRunning, true)
-	n.status(id, TaskUnreachable)
+	n.status(id, fsmpb.TaskUnreachable)
 	n.now += 1000
-	n.status(id, TaskGone)
+	n.status(id, fsmpb.TaskGone)
 	assert.Equal(t, "EndedMs", n.driver(id).Attempts[0].EndedMs, startMs)
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file stores drivers. It keeps their indexes consistent, and limits the number of finished drivers.
@@ -153,7 +154,7 @@ func (t *txn) deleteDriver(d *Driver) {
 		t.releaseFiles(d.User, d.Files)
 	}
 	t.records.foreign.Delete(d.ID)
-	t.keepOrigin(d.Origin, NumberSubmitDriver, d.ID)
+	t.keepOrigin(d.Origin, fsmpb.NumberSubmitDriver, d.ID)
 	if t.set >= commandset.DriverOutcomesSince || d.NamedRun != nil {
 		t.keepOutcome(d)
 	}

@@ -14,7 +14,7 @@ func (n *node) finish(count int) (ids []string) {
 	n.t.Helper()
 	for range count {
 		id := n.submit(nil)
-		n.status(n.launch(id), TaskFinished)
+		n.status(n.launch(id), fsmpb.TaskFinished)
 		ids = append(ids, id)
 	}
 	return ids
@@ -108,7 +108,7 @@ func TestAttemptsAreKeptUpToTheLimit(t *testing.T) {
 	id := n.submit(func(c *fsmpb.SubmitDriver) { c.Supervise = true })
 	const more = 20
 	for range maxAttempts + more {
-		n.status(n.launch(id), TaskFailed)
+		n.status(n.launch(id), fsmpb.TaskFailed)
 	}
 	d := n.driver(id)
 	assert.Equal(t, "len(Attempts)", len(d.Attempts), maxAttempts)
@@ -116,7 +116,7 @@ func TestAttemptsAreKeptUpToTheLimit(t *testing.T) {
 	assert.Equal(t, "Attempts[0].Number", d.Attempts[0].Number, 0)
 	assert.Equal(t, "Attempts[1].Number", d.Attempts[1].Number, more+1)
 	assert.Equal(t, "Current().Number", d.Current().Number, maxAttempts+more-1)
-	if r := n.status(TaskID(id, 5), TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
+	if r := n.status(TaskID(id, 5), fsmpb.TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
 		t.Errorf("a forgotten attempt that runs: %v, want CodeStale with Kill", r)
 	}
 	checkInvariants(t, n.s)
@@ -131,7 +131,7 @@ func (n *node) hasOutcome(id string) bool {
 func TestOutcomesAndRunsAreKeptForAMonth(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
-	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), fsmpb.TaskFinished)
 	plain := n.finish(2)[0]
 	n.restart()
 	n.now += 30 * dayMs
@@ -148,7 +148,7 @@ func TestOutcomesAndRunsAreKeptForAMonth(t *testing.T) {
 func TestOtherDriversDoNotPushOutANamedRun(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers, p.HistoryMib = 1, 48 })
-	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), fsmpb.TaskFinished)
 	oldest := n.finish(1)[0]
 	tx := &txn{State: n.s}
 	n.finish(1)

@@ -29,17 +29,17 @@ func TestAJobsCostOutlivesItsExecutorsAndApplications(t *testing.T) {
 	n.task("fine", "a", 0)                // 1.5 and 0.5
 	n.now += 1000
 	n.wantCoreMs(id, 1000, 4000)
-	n.execStatus("coarse", executor, TaskFinished)
+	n.execStatus("coarse", executor, fsmpb.TaskFinished)
 	n.now += 1000
-	n.status(task, TaskFinished)
+	n.status(task, fsmpb.TaskFinished)
 	for _, app := range []string{"coarse", "fine"} {
-		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: app})
+		n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app})
 		n.appEvent(app, FrameworkTearDown, "")
 	}
 	n.now += 1000
 	n.wantCoreMs(id, 2000, 6000)
 	for i := range retainedApps + 1 {
-		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: n.host(fmt.Sprint("later-", i)).ID, Force: true})
+		n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: n.host(fmt.Sprint("later-", i)).ID, Force: true})
 	}
 	if _, kept := n.s.App("fine"); kept {
 		t.Fatal("the application is still kept")
@@ -51,7 +51,7 @@ func TestNoCostIsStoredBesideAnOldMember(t *testing.T) {
 	n := subscribed(t)
 	n.set = commandset.CostSince - 1
 	n.hostFor("app", "fw-"+n.launch(n.submit(nil)), false)
-	n.execStatus("app", n.executor("app", "a"), TaskFinished)
+	n.execStatus("app", n.executor("app", "a"), fsmpb.TaskFinished)
 	if spent := n.hostedAs("app").Spent; spent != nil {
 		t.Errorf("Spent = %v", spent)
 	}
@@ -59,7 +59,7 @@ func TestNoCostIsStoredBesideAnOldMember(t *testing.T) {
 
 func TestADriverIDHasNoCharacterThatMesosRejects(t *testing.T) {
 	for _, prefix := range []string{`a\b`, "a\x7f", "a/b", "a b"} {
-		wantCode(t, subscribed(t).do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: prefix}).Code, CodeMalformed)
+		wantCode(t, subscribed(t).do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: prefix}).Code, CodeMalformed)
 	}
 }
 

@@ -2,42 +2,62 @@ package fsm_test
 
 import (
 	"fmt"
+	"slices"
 
-	"google.golang.org/protobuf/proto"
-
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// A driver is submitted, launched and finishes. In production, the entries come
-// from the Raft log; here, they are applied by hand.
+// A driver follows its lifecycle, which refuses an event that is not valid in the current state.
 func Example() {
-	state := fsm.New()
-	index := uint64(0)
-	apply := func(n fsm.Number, body proto.Message) *fsmpb.Result {
-		index++
-		stamp := fsm.Stamp{RequestID: fsm.RequestID{byte(index)}, TimeMs: int64(index) * 1000}
-		entry, _ := fsm.Encode(n, stamp, body)
-		result, _ := fsm.DecodeResult(state.Apply(index, entry))
-		return result
-	}
+	all := fsm.Lifecycles()
+	driver := all[slices.IndexFunc(all, func(l *fsm.Lifecycle) bool { return l.Name() == "driver" })]
 
-	apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
-	id := apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-20261122120000-", Cores: 1, MemMib: 1024}).DriverId
-	apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a1"}}})
-	for _, task := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFinished} {
-		apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(task)}}})
-	}
-
-	changes, _, _ := state.Feed().Since(1, 0)
-	for _, c := range changes {
-		if c.Kind == fsm.ChangeDriver {
-			fmt.Println(c.ID, c.Event, c.To)
+	state := driver.Initial()
+	for _, event := range []string{fsm.EventLaunch, fsm.EventStarted, fsm.EventFinished, fsm.EventLaunch} {
+		next, err := driver.Next(state, event)
+		if err != nil {
+			fmt.Println(err)
+			continue
 		}
+		fmt.Printf("%s: %s → %s\n", event, state, next)
+		state = next
 	}
 	// Output:
-	// driver-20261122120000-0001 submit QUEUED
-	// driver-20261122120000-0001 launch LAUNCHING
-	// driver-20261122120000-0001 started RUNNING
-	// driver-20261122120000-0001 finished FINISHED
+	// launch: QUEUED → LAUNCHING
+	// started: LAUNCHING → RUNNING
+	// finished: RUNNING → FINISHED
+	// driver: event "launch" does not apply in state FINISHED
+}
+
+// A backend writes to the state, and the program reads it. A view doesn't change when the state does.
+func ExampleState_View() {
+	var t storetest.Program // in a test, use its *testing.T
+	defer t.End()
+	var state *fsm.State
+	c := backendtest.Start(&t, mesostest.Start(&t, mesostest.Options{Simulated: true}), func(cfg backend.Config) (*backend.Coarse, error) {
+		state = cfg.State
+		cfg.Context, cfg.Worker = backend.Context{AppName: "pool"}, &backend.Worker{Args: []string{"/opt/worker"}}
+		return backend.New(cfg)
+	}, storetest.Options{Nodes: 1})
+
+	before := state.View()
+	if err := c.Leader().Inside().RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 1}); err != nil {
+		t.Fatal(err)
+	}
+	c.Until("the executor to run", func() bool {
+		e, found := state.Executor("pool", "0")
+		return found && e.State == fsm.ExecutorRunning
+	})
+
+	e, _ := state.View().Executor("pool", "0")
+	fmt.Println("now:", e.State)
+	_, found := before.Executor("pool", "0")
+	fmt.Println("in the earlier view:", found)
+	// Output:
+	// now: RUNNING
+	// in the earlier view: false
 }

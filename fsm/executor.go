@@ -196,7 +196,7 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	result := st.Result
 	st.Result = nil // a task's result is passed to the observer, but is not kept in the state
 	state := TaskState(st.State)
-	if !state.known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
+	if !state.Known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
 		return &fsmpb.StatusResult{Code: uint32(CodeMalformed)}
 	}
 	st.Message = clip(st.Message)
@@ -215,10 +215,10 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	}
 	next := *e
 	next.Last = st
-	if state.Alive() && state != TaskStaging && next.StartedMs == 0 {
+	if state.Alive() && state != fsmpb.TaskStaging && next.StartedMs == 0 {
 		next.StartedMs = t.timeMs
 	}
-	if state == TaskRunning && next.RunningMs == 0 {
+	if state == fsmpb.TaskRunning && next.RunningMs == 0 {
 		next.RunningMs, next.RunningClockMs = t.timeMs, t.clockMs
 	}
 	event := t.executorEventOf(e, st)

@@ -68,15 +68,15 @@ var executorLifecycle = lifecycle.MustDeclare("executor", ExecutorLaunching, []l
 // loss; older entries go by the task's state alone.
 func (t *txn) executorEventOf(e *Executor, st *Status) string {
 	switch state := TaskState(st.State); {
-	case state == TaskStaging:
+	case state == fsmpb.TaskStaging:
 		return ""
-	case state == TaskStarting:
+	case state == fsmpb.TaskStarting:
 		return EventStarting
 	case state.Alive():
 		return EventRunning
-	case state == TaskFinished:
+	case state == fsmpb.TaskFinished:
 		return EventFinished
-	case state == TaskKilled:
+	case state == fsmpb.TaskKilled:
 		return EventEnded
 	case t.lacksUser(st, e.StartedMs):
 		return EventFailed
@@ -88,7 +88,7 @@ func (t *txn) executorEventOf(e *Executor, st *Status) string {
 		if taskfault.OfCommandSet(t.set, st, e.StartedMs != 0).Fault != taskfault.Infrastructure {
 			return EventFailed
 		}
-	case state == TaskFailed, state == TaskGone, state == TaskGoneByOperator: // as in Spark
+	case state == fsmpb.TaskFailed, state == fsmpb.TaskGone, state == fsmpb.TaskGoneByOperator: // as in Spark
 		return EventFailed
 	}
 	return EventLost
@@ -176,7 +176,7 @@ func endExecutor(x *Executor, e executorEvent) {
 	switch {
 	case x.Dropped:
 		t.countDrop(x)
-	case x.Reason == ReasonUnregistered && t.set >= commandset.AgentExclusionsSince:
+	case x.Reason == fsmpb.ReasonUnregistered && t.set >= commandset.AgentExclusionsSince:
 		t.countFailure(x)
 		t.delayLaunches(x, unregisteredWaitMs, unregisteredWaitMs, coalesceDelays)
 	case e.status != nil && e.stored.State != ExecutorDraining && x.PreemptedBy == "":
@@ -190,7 +190,7 @@ func executorEndReason(x *Executor, e executorEvent) string {
 	switch st := e.status; {
 	case isDrained(st) && x.LeaveReason != "":
 		return clip(strings.TrimSuffix(leaveForDrain+": "+st.Message, ": "))
-	case x.PreemptedBy != "" && TaskState(st.State) == TaskFinished:
+	case x.PreemptedBy != "" && TaskState(st.State) == fsmpb.TaskFinished:
 		return e.stored.LeaveReason
 	case e.t.set >= commandset.FaultsSince && taskfault.IsHostReboot(st, x.StartedMs != 0):
 		return clip("its host rebooted: " + st.Message)

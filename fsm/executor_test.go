@@ -26,7 +26,7 @@ LOST        -        -         -         -         -       -       -       -
 // app registers an application and subscribes its framework.
 func (n *node) app(id string, total int64) string {
 	n.t.Helper()
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{
 		AppId: id, Name: "pi", Spec: []byte{1, 2}, User: "u", MaxAgentFailures: 2, ExcludeMs: 60_000,
 		Totals: []*ProfileTotal{{Total: total}},
 	})
@@ -36,21 +36,21 @@ func (n *node) app(id string, total int64) string {
 
 func (n *node) appEvent(id, event, framework string) *fsmpb.Result {
 	n.t.Helper()
-	return n.do(NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+	return n.do(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 		AppId: id, Event: &fsmpb.FrameworkEvent{Event: event, FrameworkId: framework, Master: "m:5050", Message: "why"},
 	})
 }
 
 func (n *node) totals(id string, total int64) *fsmpb.Result {
 	n.t.Helper()
-	return n.do(NumberSetTotals, &fsmpb.SetTotals{AppId: id, Totals: []*ProfileTotal{{Total: total}}})
+	return n.do(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: id, Totals: []*ProfileTotal{{Total: total}}})
 }
 
 // executor commits the intent to launch the next executor and returns its task id.
 func (n *node) executor(app, agent string) string {
 	n.t.Helper()
 	a, _ := n.s.App(app)
-	r := n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{
+	r := n.ok(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{
 		Number: a.NextNumber, AgentId: agent, Host: "host-" + agent, Cores: 2, MemMib: 1408, Gpus: 1,
 	}}})
 	if c := Code(r.Launches[0].Code); c != CodeOK {
@@ -65,12 +65,12 @@ func (n *node) execStatus(app, task string, state TaskState, change ...func(*Sta
 	for _, c := range change {
 		c(st)
 	}
-	return n.ok(NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: app, Statuses: []*Status{st}}).Statuses[0]
+	return n.ok(fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: app, Statuses: []*Status{st}}).Statuses[0]
 }
 
 func (n *node) killExec(app string, tasks ...string) *fsmpb.Result {
 	n.t.Helper()
-	return n.do(NumberKillExecutors, &fsmpb.KillExecutors{AppId: app, TaskIds: tasks, Reason: "asked"})
+	return n.do(fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: app, TaskIds: tasks, Reason: "asked"})
 }
 
 func (n *node) wantExecutor(app, task string, want ExecutorState) *Executor {
@@ -85,9 +85,12 @@ func (n *node) wantExecutor(app, task string, want ExecutorState) *Executor {
 // smallApps creates an executor in every state, and some of everything else.
 func smallApps(n *node) {
 	n.app("app", 20)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "idle", Name: "idle", FrameworkId: "preset", Totals: []*ProfileTotal{{Profile: 3, Cores: 2, HeapMib: 512, MemMib: 896, Gpus: 1, Resources: "fpga:1"}, {Total: 4}}})
-	n.ok(NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*ProfileTotal{{Total: 9}, {Profile: 1, Total: 1}}, Hosts: []string{"h2", "h1", "h2"}, Excluded: &fsmpb.Hosts{Names: []string{"x2", "x1", "x2"}}})
-	n.ok(NumberSetTotals, &fsmpb.SetTotals{AppId: "idle", Totals: []*ProfileTotal{{Total: 4, Hosts: []*HostTasks{{Host: "h2", Tasks: 9}, {Host: "h1", Tasks: 1}}}, {Profile: 3, Cores: 2, HeapMib: 512, MemMib: 896, Gpus: 1}}})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "idle", Name: "idle", FrameworkId: "preset",
+		Totals: []*ProfileTotal{{Profile: 3, Cores: 2, HeapMib: 512, MemMib: 896, Gpus: 1, Resources: "fpga:1"}, {Total: 4}}})
+	n.ok(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*ProfileTotal{{Total: 9}, {Profile: 1, Total: 1}},
+		Hosts: []string{"h2", "h1", "h2"}, Excluded: &fsmpb.Hosts{Names: []string{"x2", "x1", "x2"}}})
+	n.ok(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "idle", Totals: []*ProfileTotal{{Total: 4, Hosts: []*HostTasks{{Host: "h2",
+		Tasks: 9}, {Host: "h1", Tasks: 1}}}, {Profile: 3, Cores: 2, HeapMib: 512, MemMib: 896, Gpus: 1}}})
 	at := make(map[string]string)
 	for _, s := range []string{"launching", "starting", "running", "draining", "finished", "failed", "killed", "lost", "dropped"} {
 		n.now += 5
@@ -96,14 +99,16 @@ func smallApps(n *node) {
 	for _, c := range []struct {
 		name  string
 		state TaskState
-	}{{"starting", TaskStarting}, {"running", TaskRunning}, {"finished", TaskFinished}, {"failed", TaskFailed}, {"killed", TaskKilled}, {"lost", TaskLost}, {"dropped", TaskDropped}} {
+	}{{"starting", fsmpb.TaskStarting}, {"running", fsmpb.TaskRunning}, {"finished", fsmpb.TaskFinished}, {"failed",
+		fsmpb.TaskFailed}, {"killed", fsmpb.TaskKilled}, {"lost", fsmpb.TaskLost}, {"dropped", fsmpb.TaskDropped}} {
 		n.execStatus("app", at[c.name], c.state, fillStatus)
 	}
 	n.killExec("app", at["draining"])
-	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: "app", Agents: []*fsmpb.Maintenance{{AgentId: "ar", StartMs: n.now + 1}}})
-	n.ok(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "app", Host: "bad", UntilMs: n.now + 1000, Reason: "asked"})
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "over", Name: "over"})
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "over", Reason: "done"})
+	n.ok(fsmpb.NumberAnnounceMaintenance,
+		&fsmpb.AnnounceMaintenance{AppId: "app", Agents: []*fsmpb.Maintenance{{AgentId: "ar", StartMs: n.now + 1}}})
+	n.ok(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "app", Host: "bad", UntilMs: n.now + 1000, Reason: "asked"})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "over", Name: "over"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "over", Reason: "done"})
 	smallHosted(n)
 }
 
@@ -155,29 +160,29 @@ func TestStatusesMoveAnExecutor(t *testing.T) {
 		want           ExecutorState
 		failures       uint32
 	}{
-		{"staging", never, TaskStaging, nil, false, ExecutorLaunching, 0},
-		{"starting", never, TaskStarting, nil, false, ExecutorStarting, 0},
-		{"running", TaskStarting, TaskRunning, nil, false, ExecutorRunning, 0},
-		{"no way back", TaskRunning, TaskStarting, nil, false, ExecutorRunning, 0},
-		{"killing by mesos", TaskRunning, TaskKilling, nil, false, ExecutorRunning, 0},
-		{"finished", TaskRunning, TaskFinished, nil, false, ExecutorFinished, 0},
-		{"failed", TaskRunning, TaskFailed, nil, false, ExecutorFailed, 1},
-		{"failed at once", never, TaskFailed, nil, false, ExecutorFailed, 1},
-		{"killed", TaskRunning, TaskKilled, nil, false, ExecutorKilled, 0},
-		{"lost", TaskRunning, TaskLost, nil, false, ExecutorLost, 0},
-		{"error", never, TaskError, nil, false, ExecutorFailed, 0},
-		{"unreachable", TaskRunning, TaskUnreachable, nil, false, ExecutorLost, 0},
-		{"gone", TaskRunning, TaskGone, nil, false, ExecutorLost, 0},
-		{"gone by operator", TaskRunning, TaskGoneByOperator, nil, false, ExecutorLost, 0},
-		{"dropped", never, TaskDropped, nil, false, ExecutorLost, 0},
-		{"never arrived", never, TaskLost, reason(ReasonReconciliation), false, ExecutorLost, 0},
-		{"gone after it ran", TaskRunning, TaskLost, reason(ReasonReconciliation), false, ExecutorLost, 0},
-		{"draining, running", TaskStarting, TaskRunning, nil, true, ExecutorDraining, 0},
-		{"draining, killed", TaskRunning, TaskKilled, nil, true, ExecutorKilled, 0},
-		{"draining, failed", TaskRunning, TaskFailed, nil, true, ExecutorKilled, 0},
-		{"draining, lost", TaskRunning, TaskLost, nil, true, ExecutorKilled, 0},
-		{"draining, finished", TaskRunning, TaskFinished, nil, true, ExecutorFinished, 0},
-		{"draining, dropped", never, TaskDropped, nil, true, ExecutorKilled, 0},
+		{"staging", never, fsmpb.TaskStaging, nil, false, ExecutorLaunching, 0},
+		{"starting", never, fsmpb.TaskStarting, nil, false, ExecutorStarting, 0},
+		{"running", fsmpb.TaskStarting, fsmpb.TaskRunning, nil, false, ExecutorRunning, 0},
+		{"no way back", fsmpb.TaskRunning, fsmpb.TaskStarting, nil, false, ExecutorRunning, 0},
+		{"killing by mesos", fsmpb.TaskRunning, fsmpb.TaskKilling, nil, false, ExecutorRunning, 0},
+		{"finished", fsmpb.TaskRunning, fsmpb.TaskFinished, nil, false, ExecutorFinished, 0},
+		{"failed", fsmpb.TaskRunning, fsmpb.TaskFailed, nil, false, ExecutorFailed, 1},
+		{"failed at once", never, fsmpb.TaskFailed, nil, false, ExecutorFailed, 1},
+		{"killed", fsmpb.TaskRunning, fsmpb.TaskKilled, nil, false, ExecutorKilled, 0},
+		{"lost", fsmpb.TaskRunning, fsmpb.TaskLost, nil, false, ExecutorLost, 0},
+		{"error", never, fsmpb.TaskError, nil, false, ExecutorFailed, 0},
+		{"unreachable", fsmpb.TaskRunning, fsmpb.TaskUnreachable, nil, false, ExecutorLost, 0},
+		{"gone", fsmpb.TaskRunning, fsmpb.TaskGone, nil, false, ExecutorLost, 0},
+		{"gone by operator", fsmpb.TaskRunning, fsmpb.TaskGoneByOperator, nil, false, ExecutorLost, 0},
+		{"dropped", never, fsmpb.TaskDropped, nil, false, ExecutorLost, 0},
+		{"never arrived", never, fsmpb.TaskLost, reason(reasonReconciliation), false, ExecutorLost, 0},
+		{"gone after it ran", fsmpb.TaskRunning, fsmpb.TaskLost, reason(reasonReconciliation), false, ExecutorLost, 0},
+		{"draining, running", fsmpb.TaskStarting, fsmpb.TaskRunning, nil, true, ExecutorDraining, 0},
+		{"draining, killed", fsmpb.TaskRunning, fsmpb.TaskKilled, nil, true, ExecutorKilled, 0},
+		{"draining, failed", fsmpb.TaskRunning, fsmpb.TaskFailed, nil, true, ExecutorKilled, 0},
+		{"draining, lost", fsmpb.TaskRunning, fsmpb.TaskLost, nil, true, ExecutorKilled, 0},
+		{"draining, finished", fsmpb.TaskRunning, fsmpb.TaskFinished, nil, true, ExecutorFinished, 0},
+		{"draining, dropped", never, fsmpb.TaskDropped, nil, true, ExecutorKilled, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := newNode(t)
@@ -214,30 +219,30 @@ func TestAStatusDoesNotChangeAnEndedExecutor(t *testing.T) {
 	app := n.app("app", 3)
 	task := n.executor(app, "a1")
 	uuid := func(st *Status) { st.Uuid = []byte{1} }
-	n.execStatus(app, task, TaskFailed, uuid)
-	wantCode(t, n.execStatus(app, task, TaskFailed, uuid).Code, CodeDuplicate)
-	wantCode(t, n.execStatus(app, task, TaskFailed).Code, CodeStale)
-	if r := n.execStatus(app, task, TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
+	n.execStatus(app, task, fsmpb.TaskFailed, uuid)
+	wantCode(t, n.execStatus(app, task, fsmpb.TaskFailed, uuid).Code, CodeDuplicate)
+	wantCode(t, n.execStatus(app, task, fsmpb.TaskFailed).Code, CodeStale)
+	if r := n.execStatus(app, task, fsmpb.TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
 		t.Errorf("a task that came back: %v, want CodeStale with Kill", r)
 	}
 	if a, _ := n.s.App(app); a.Exclusions[0].Failures != 1 || a.Exclusions[0].Excluded {
 		t.Errorf("exclusions %v, want 1 failure that excludes nothing", a.Exclusions)
 	}
-	if r := n.execStatus(app, "77", TaskRunning); Code(r.Code) != CodeUnknownTask || !r.Kill {
+	if r := n.execStatus(app, "77", fsmpb.TaskRunning); Code(r.Code) != CodeUnknownTask || !r.Kill {
 		t.Errorf("got %v, want CodeUnknownTask with Kill", r)
 	}
-	if r := n.execStatus(app, "00", TaskRunning); Code(r.Code) != CodeUnknownTask {
+	if r := n.execStatus(app, "00", fsmpb.TaskRunning); Code(r.Code) != CodeUnknownTask {
 		t.Errorf("another spelling of a number is taken for it: %v, want %v", r, CodeUnknownTask)
 	}
 	wantCode(t, n.execStatus(app, task, TaskState(99)).Code, CodeMalformed)
-	wantCode(t, n.do(NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: "x"}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: "x"}).Code, CodeNotFound)
 }
 
 func TestAnAgentIsExcludedAfterTwoFailuresUntilThatExpires(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 10)
 	fail := func(agent string) {
-		n.execStatus(app, n.executor(app, agent), TaskFailed)
+		n.execStatus(app, n.executor(app, agent), fsmpb.TaskFailed)
 	}
 	excluded := func(agent string) bool {
 		a, _ := n.s.App(app)
@@ -263,13 +268,13 @@ func TestAnAgentIsExcludedAfterTwoFailuresUntilThatExpires(t *testing.T) {
 	t.Run("without a timeout, until it is lifted", func(t *testing.T) {
 		n := newNode(t)
 		app := n.app("app", 10)
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, Name: "pi", MaxAgentFailures: 1})
-		n.execStatus(app, n.executor(app, "a1"), TaskFailed)
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, Name: "pi", MaxAgentFailures: 1})
+		n.execStatus(app, n.executor(app, "a1"), fsmpb.TaskFailed)
 		n.now += 1 << 40
 		if a, _ := n.s.App(app); a.Excluded("a1", "", n.logMs()) == nil {
 			t.Error("the exclusion of a1 has expired, want it to last until it is lifted")
 		}
-		n.ok(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, AgentId: "a1", Lift: true})
+		n.ok(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, AgentId: "a1", Lift: true})
 		if a, _ := n.s.App(app); a.Excluded("a1", "", n.logMs()) != nil {
 			t.Errorf("exclusions %v, want that of a1 lifted", a.Exclusions)
 		}
@@ -283,16 +288,16 @@ func TestOutdatedFailuresDoNotExcludeAnAgent(t *testing.T) {
 	for name, scenario := range map[string]func(n *node, app string){
 		"both ran for long": func(n *node, app string) {
 			first, second := n.executor(app, "a"), n.executor(app, "a")
-			n.execStatus(app, first, TaskRunning)
-			n.execStatus(app, second, TaskRunning)
+			n.execStatus(app, first, fsmpb.TaskRunning)
+			n.execStatus(app, second, fsmpb.TaskRunning)
 			n.now += 60 * 24 * long
-			n.execStatus(app, first, TaskFailed)
-			n.execStatus(app, second, TaskFailed)
+			n.execStatus(app, first, fsmpb.TaskFailed)
+			n.execStatus(app, second, fsmpb.TaskFailed)
 		},
 		"long apart": func(n *node, app string) {
-			n.execStatus(app, n.executor(app, "a"), TaskFailed)
+			n.execStatus(app, n.executor(app, "a"), fsmpb.TaskFailed)
 			n.now += long
-			n.execStatus(app, n.executor(app, "a"), TaskFailed)
+			n.execStatus(app, n.executor(app, "a"), fsmpb.TaskFailed)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -311,7 +316,7 @@ func TestHostsAndAgentsAreExcludedOnRequest(t *testing.T) {
 	app := n.app("app", 1)
 	exclude := func(c *fsmpb.ExcludeHost) Code {
 		c.AppId = app
-		return Code(n.do(NumberExcludeHost, c).Code)
+		return Code(n.do(fsmpb.NumberExcludeHost, c).Code)
 	}
 	for _, c := range []struct {
 		body *fsmpb.ExcludeHost
@@ -340,7 +345,7 @@ func TestInvalidOrSurplusExecutorLaunchesAreRefused(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 1)
 	try := func(l *fsmpb.ExecutorLaunch) Code {
-		r := n.do(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{l}})
+		r := n.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{l}})
 		if len(r.Launches) == 0 {
 			return Code(r.Code)
 		}
@@ -367,19 +372,19 @@ func TestInvalidOrSurplusExecutorLaunchesAreRefused(t *testing.T) {
 	if got := try(&fsmpb.ExecutorLaunch{Number: 1}); got != CodeConflict {
 		t.Errorf("a draining executor does not count: %s, want %v", got, CodeConflict)
 	}
-	n.execStatus(app, "0", TaskKilled)
+	n.execStatus(app, "0", fsmpb.TaskKilled)
 	if got := try(&fsmpb.ExecutorLaunch{Number: 1}); got != CodeOK {
 		t.Errorf("its replacement: %s, want %v", got, CodeOK)
 	}
 	t.Run("nor without a framework", func(t *testing.T) {
 		n := newNode(t)
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new", Totals: []*ProfileTotal{{Total: 1}}})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new", Totals: []*ProfileTotal{{Total: 1}}})
 		launch := func(app string) Code {
-			return Code(n.do(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{}}}).Code)
+			return Code(n.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{}}}).Code)
 		}
 		wantCode(t, uint32(launch("new")), CodeNotReady)
 		wantCode(t, uint32(launch("nobody")), CodeNotFound)
-		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "new"})
+		n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "new"})
 		wantCode(t, uint32(launch("new")), CodeTerminated)
 	})
 }
@@ -388,7 +393,7 @@ func TestKillExecutorsIsAllOrNothing(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 2)
 	a, b := n.executor(app, "a1"), n.executor(app, "a2")
-	wantCode(t, n.do(NumberKillExecutors, &fsmpb.KillExecutors{AppId: "nobody", TaskIds: []string{a}}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "nobody", TaskIds: []string{a}}).Code, CodeNotFound)
 	for _, unknown := range []string{"2", "x", "", "-1", "00", "0 "} {
 		wantCode(t, n.killExec(app, a, unknown).Code, CodeNotFound)
 		n.wantExecutor(app, a, ExecutorLaunching)
@@ -398,7 +403,7 @@ func TestKillExecutorsIsAllOrNothing(t *testing.T) {
 		t.Errorf("reason %q, want %q", e.Reason, "asked")
 	}
 	n.wantExecutor(app, b, ExecutorDraining)
-	n.execStatus(app, a, TaskKilled)
+	n.execStatus(app, a, fsmpb.TaskKilled)
 	wantCode(t, n.killExec(app, a).Code, CodeUnchanged)
 	wantCode(t, n.killExec(app).Code, CodeUnchanged)
 	checkInvariants(t, n.s)
@@ -408,15 +413,16 @@ func TestStopDrainsExecutorsAndTearDownEndsThem(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 3)
 	a, b := n.executor(app, "a1"), n.executor(app, "a2")
-	n.execStatus(app, a, TaskRunning)
-	wantCode(t, n.do(NumberStopApp, &fsmpb.StopApp{AppId: app, Reason: "done"}).Code, CodeOK)
-	wantCode(t, n.do(NumberStopApp, &fsmpb.StopApp{AppId: app}).Code, CodeUnchanged)
+	n.execStatus(app, a, fsmpb.TaskRunning)
+	wantCode(t, n.do(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app, Reason: "done"}).Code, CodeOK)
+	wantCode(t, n.do(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app}).Code, CodeUnchanged)
 	n.wantExecutor(app, a, ExecutorDraining)
 	n.wantExecutor(app, b, ExecutorDraining)
-	for _, r := range []*fsmpb.Result{n.totals(app, 5), n.do(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app}), n.do(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, Host: "h"})} {
+	for _, r := range []*fsmpb.Result{n.totals(app, 5), n.do(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app}),
+		n.do(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, Host: "h"})} {
 		wantCode(t, r.Code, CodeTerminated)
 	}
-	n.execStatus(app, a, TaskKilled)
+	n.execStatus(app, a, fsmpb.TaskKilled)
 	if s, _ := n.s.App(app); s.Over() {
 		t.Error("the application is over, want it to last until its framework is torn down")
 	}
@@ -435,7 +441,7 @@ func TestRemovingAnApplicationsFrameworkLosesItsExecutorsAndAllowsAReset(t *test
 	wantCode(t, n.appEvent(app, FrameworkSubscribe, "other").Code, CodeFrameworkID)
 	wantCode(t, n.appEvent(app, FrameworkSubscribe, "").Code, CodeMalformed)
 	wantCode(t, n.appEvent("nobody", FrameworkSubscribe, "x").Code, CodeNotFound)
-	wantCode(t, n.do(NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: app}).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: app}).Code, CodeMalformed)
 	wantCode(t, n.appEvent(app, FrameworkSubscribe, "fw-app").Code, CodeUnchanged)
 	wantCode(t, n.appEvent(app, FrameworkDisconnect, "").Code, CodeOK)
 	wantCode(t, n.appEvent(app, FrameworkReset, "").Code, CodeIllegal)
@@ -457,7 +463,7 @@ func TestRemovingAnApplicationsFrameworkLosesItsExecutorsAndAllowsAReset(t *test
 // tasksApp registers a fine-grained application and subscribes its framework.
 func (n *node) tasksApp(id string) string {
 	n.t.Helper()
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: id, Name: "pi", User: "u"})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: id, Name: "pi", User: "u"})
 	n.appEvent(id, FrameworkSubscribe, "fw-"+id)
 	return id
 }
@@ -473,7 +479,7 @@ func (n *node) tryTask(app, agent string, number uint64) Code {
 	} else {
 		body.Executors = []*AgentExecutor{{AgentId: agent, First: number, Cpus: 1.5, MemMib: 896, Resources: [][]byte{{1}, {2, 3}}, Fingerprint: 7}}
 	}
-	r := n.do(NumberLaunchTasks, body)
+	r := n.do(fsmpb.NumberLaunchTasks, body)
 	if len(r.Launches) == 0 {
 		return Code(r.Code)
 	}
@@ -488,13 +494,15 @@ func (n *node) task(app, agent string, number uint64) string {
 
 func (n *node) endExecutor(app, agent string, first uint64) Code {
 	n.t.Helper()
-	return Code(n.do(NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{AppId: app, AgentId: agent, First: first, Reason: "exit status 9"}).Code)
+	return Code(n.do(fsmpb.NumberEndAgentExecutor,
+		&fsmpb.EndAgentExecutor{AppId: app, AgentId: agent, First: first, Reason: "exit status 9"}).Code)
 }
 
 // everyTask creates a fine-grained application with a task in every state.
 func (n *node) everyTask() {
 	app := n.tasksApp("fine")
-	for i, s := range []TaskState{TaskStaging, TaskStarting, TaskRunning, TaskFinished, TaskFailed, TaskKilled, TaskLost, TaskDropped} {
+	for i, s := range []TaskState{fsmpb.TaskStaging, fsmpb.TaskStarting, fsmpb.TaskRunning, fsmpb.TaskFinished, fsmpb.TaskFailed,
+		fsmpb.TaskKilled, fsmpb.TaskLost, fsmpb.TaskDropped} {
 		n.now += 5
 		n.execStatus(app, n.task(app, fmt.Sprintf("a%d", i%3), uint64(3*i)), s, fillStatus)
 	}
@@ -505,7 +513,7 @@ func (n *node) everyTask() {
 	wantCode(n.t, uint32(n.endExecutor(app, "gone", 100)), CodeOK)
 	n.tasksApp("done")
 	n.task("done", "a0", 5)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "done", Reason: "done"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "done", Reason: "done"})
 	n.appEvent("done", FrameworkTearDown, "")
 }
 
@@ -531,7 +539,7 @@ func TestTheFirstTaskOnAnAgentStartsItsExecutor(t *testing.T) {
 	n := newNode(t)
 	app := n.tasksApp("app")
 	launch := func(l *fsmpb.ExecutorLaunch, x ...*AgentExecutor) Code {
-		r := n.do(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: app, Launches: []*fsmpb.ExecutorLaunch{l}, Executors: x})
+		r := n.do(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: app, Launches: []*fsmpb.ExecutorLaunch{l}, Executors: x})
 		return Code(r.Launches[0].Code)
 	}
 	for _, c := range []struct {
@@ -572,19 +580,20 @@ func TestInvalidTaskLaunchesAreRefused(t *testing.T) {
 		{AgentId: ""}, {AgentId: strings.Repeat("a", 300)}, {AgentId: "a", Host: strings.Repeat("h", maxText+1)},
 		{AgentId: "a", Name: strings.Repeat("h", maxText+1)}, {AgentId: "a", Cpus: -1}, {AgentId: "a", Cpus: math.Inf(1)}, {AgentId: "a", Cpus: 1e9},
 	} {
-		r := n.do(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: app, Launches: []*fsmpb.ExecutorLaunch{l}, Executors: []*AgentExecutor{{AgentId: l.AgentId}}})
+		r := n.do(fsmpb.NumberLaunchTasks,
+			&fsmpb.LaunchTasks{AppId: app, Launches: []*fsmpb.ExecutorLaunch{l}, Executors: []*AgentExecutor{{AgentId: l.AgentId}}})
 		wantCode(t, r.Launches[0].Code, CodeMalformed)
 	}
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"})
 	wantCode(t, uint32(n.tryTask("new", "a", 1)), CodeNotReady)
 	coarse := n.app("coarse", 1)
 	wantCode(t, uint32(n.tryTask(coarse, "a", 1)), CodeIllegal)
 	n.executor(coarse, "a")
-	n.ok(NumberSetTotals, &fsmpb.SetTotals{AppId: coarse})
+	n.ok(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: coarse})
 	wantCode(t, uint32(n.tryTask(coarse, "a", 1)), CodeIllegal)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "new"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "new"})
 	wantCode(t, uint32(n.tryTask("new", "a", 1)), CodeTerminated)
-	wantCode(t, n.do(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "nobody"}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "nobody"}).Code, CodeNotFound)
 	n.task(app, "a", 1)
 	wantCode(t, n.totals(app, 1).Code, CodeIllegal)
 	checkInvariants(t, n.s)
@@ -594,8 +603,8 @@ func TestTheEndOfAnExecutorEndsItsTasks(t *testing.T) {
 	n := newNode(t)
 	app := n.tasksApp("app")
 	running, killed, done, other := n.task(app, "a1", 1), n.task(app, "a1", 2), n.task(app, "a1", 3), n.task(app, "a2", 4)
-	n.execStatus(app, running, TaskRunning)
-	n.execStatus(app, done, TaskFinished)
+	n.execStatus(app, running, fsmpb.TaskRunning)
+	n.execStatus(app, done, fsmpb.TaskFinished)
 	n.killExec(app, killed)
 	for _, c := range []struct {
 		app, agent string
@@ -615,7 +624,7 @@ func TestTheEndOfAnExecutorEndsItsTasks(t *testing.T) {
 	if a.OnAgent("a1") != nil || a.OnAgent("a2") == nil || a.NotBeforeMs("a1") != n.logMs()+dropWaitMs || a.NotBeforeMs("a2") != 0 {
 		t.Errorf("executors %v with the delays %v, want one only on a2, and only a1 delayed, by %d ms", a.AgentExecutors, a.Exclusions, dropWaitMs)
 	}
-	n.execStatus(app, n.task(app, "a1", 8), TaskRunning)
+	n.execStatus(app, n.task(app, "a1", 8), fsmpb.TaskRunning)
 	if a, _ := n.s.App(app); len(a.Exclusions) != 0 {
 		t.Errorf("exclusions after a task has started: %v, want none", a.Exclusions)
 	}
@@ -623,7 +632,7 @@ func TestTheEndOfAnExecutorEndsItsTasks(t *testing.T) {
 	n.task(app, "a1", 9)
 	a, _ = n.s.App(app)
 	assert.Equal(t, `OnAgent("a1").First`, a.OnAgent("a1").First, 9)
-	if r := n.execStatus(app, running, TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
+	if r := n.execStatus(app, running, fsmpb.TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
 		t.Errorf("a task that came back: %v, want CodeStale with Kill", r)
 	}
 	checkInvariants(t, n.s)
@@ -639,9 +648,9 @@ func TestTasksDroppedTogetherHoldTheAgentBackOnce(t *testing.T) {
 	app := n.tasksApp("app")
 	body := &fsmpb.RecordExecutorStatuses{AppId: app}
 	for i := range uint64(50) {
-		body.Statuses = append(body.Statuses, &Status{TaskId: n.task(app, "a1", i), State: int32(TaskDropped)})
+		body.Statuses = append(body.Statuses, &Status{TaskId: n.task(app, "a1", i), State: int32(fsmpb.TaskDropped)})
 	}
-	n.ok(NumberRecordExecutorStatuses, body)
+	n.ok(fsmpb.NumberRecordExecutorStatuses, body)
 	a, _ := n.s.App(app)
 	if wait := a.NotBeforeMs("a1") - n.logMs(); wait != dropWaitMs {
 		t.Errorf("the agent is held back for %d ms, want %v", wait, dropWaitMs)
@@ -652,7 +661,7 @@ func TestMoreEndedTasksThanExecutorsAreKept(t *testing.T) {
 	n := newNode(t)
 	app := n.tasksApp("app")
 	for i := range uint64(retainedTasks + 10) {
-		n.execStatus(app, n.task(app, "a1", i), TaskFinished)
+		n.execStatus(app, n.task(app, "a1", i), fsmpb.TaskFinished)
 	}
 	kept := 0
 	n.s.View().Executors(app, func(*Executor) bool { kept++; return true })
@@ -675,7 +684,8 @@ func TestTaskMemoryCountsFromItsCommandSet(t *testing.T) {
 		n.set = c.set
 		app := n.tasksApp("app")
 		n.task(app, "a", 0)
-		r := n.do(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a", MemMib: c.mem}}})
+		r := n.do(fsmpb.NumberLaunchTasks,
+			&fsmpb.LaunchTasks{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a", MemMib: c.mem}}})
 		wantCode(t, r.Launches[0].Code, c.code)
 		if e, found := n.s.Executor(app, "1"); found && e.MemMiB != c.want {
 			t.Errorf("with command set %d, the task has %d MiB, want %d", c.set, e.MemMiB, c.want)
@@ -687,14 +697,14 @@ func TestARepeatedUpdateDoesNotKillALiveExecutor(t *testing.T) {
 	n := newNode(t)
 	task := n.executor(n.app("app", 1), "a1")
 	same := func(st *Status) { st.Uuid = []byte("same") }
-	n.execStatus("app", task, TaskRunning, same)
-	r := n.execStatus("app", task, TaskRunning, same)
+	n.execStatus("app", task, fsmpb.TaskRunning, same)
+	r := n.execStatus("app", task, fsmpb.TaskRunning, same)
 	wantCode(t, r.Code, CodeDuplicate)
 	assert.Equal(t, "kill", r.Kill, false)
 }
 
 func TestTasksAreLaunchedOnlyForAFrameworkThatHasSubscribed(t *testing.T) {
 	n := newNode(t)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"})
-	wantCode(t, n.do(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "new"}).Code, CodeNotReady)
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"})
+	wantCode(t, n.do(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "new"}).Code, CodeNotReady)
 }

@@ -16,14 +16,14 @@ import (
 // to a released command needs a gate.
 var silentFields = map[Number][]string{
 	// A status or an adopted attempt that leaves the driver's state as it is.
-	NumberRecordStatuses:  {"Attempts", "AttemptsForgotten", "NextAttempt", "Unconfirmed", "Drops", "Reason"},
-	NumberSubmitDriver:    {"Exclusive", "NamedRun"}, // of a replaced driver that was being killed already, and of an attached one
-	NumberConfirmLaunches: {"Attempts", "Unconfirmed"},
-	NumberDeleteSchedule:  {"Run", "TimeLimits", "FinishedClockMs"},
-	NumberHostApp:         {"Spent"}, // when an application is forgotten
-	NumberRegisterApp:     {"Spent"},
-	NumberUpdateFiles:     {"Files"}, // of finished drivers
-	NumberPruneFiles:      {"Files"},
+	fsmpb.NumberRecordStatuses:  {"Attempts", "AttemptsForgotten", "NextAttempt", "Unconfirmed", "Drops", "Reason"},
+	fsmpb.NumberSubmitDriver:    {"Exclusive", "NamedRun"}, // of a replaced driver that was being killed already, and of an attached one
+	fsmpb.NumberConfirmLaunches: {"Attempts", "Unconfirmed"},
+	fsmpb.NumberDeleteSchedule:  {"Run", "TimeLimits", "FinishedClockMs"},
+	fsmpb.NumberHostApp:         {"Spent"}, // when an application is forgotten
+	fsmpb.NumberRegisterApp:     {"Spent"},
+	fsmpb.NumberUpdateFiles:     {"Files"}, // of finished drivers
+	fsmpb.NumberPruneFiles:      {"Files"},
 }
 
 // unannounced returns the fields in which d differs from what readers of the feed know, other than those that
@@ -32,7 +32,7 @@ func unannounced(number Number, known, d Driver) (fields []string) {
 	// Any entry can evict a request, or start a blocked run, which may repeat a driver or hold another run back.
 	known.Origin, known.ResubmittedAs = d.Origin, d.ResubmittedAs
 	known.KeptAsFailure = d.KeptAsFailure // takes the place of a deletion, which has no event either
-	if number == NumberRecordStatuses {
+	if number == fsmpb.NumberRecordStatuses {
 		known.Run.Uncertain = d.Run.Uncertain
 	}
 	if d.Run.Held && !known.Run.Held {
@@ -59,7 +59,7 @@ func applyAndCheckEvents(t fataler, s *State, index uint64, entry []byte) []byte
 	var command fsmpb.Command
 	_ = unmarshalOptions.Unmarshal(entry, &command) // a malformed entry must not change any driver either
 	if err := missingEvent(Number(command.Number), before, s); err != nil {
-		t.Fatalf("entry %d, %s: %v", index, Number(command.Number).Name(), err)
+		t.Fatalf("entry %d, %s: %v", index, CommandName(Number(command.Number)), err)
 	}
 	return result
 }
@@ -103,7 +103,7 @@ func TestEveryCommandEmitsItsEventsAndModifiesNoRecordInPlace(t *testing.T) {
 		want := snapshotOf(before)
 		applyAndCheckEvents(t, s, uint64(i+1), entry)
 		if !bytes.Equal(snapshotOf(before), want) {
-			t.Fatalf("entry %d, %s, changed an earlier view; copy a record before you modify it", i+1, numberOf(t, entry).Name())
+			t.Fatalf("entry %d, %s, changed an earlier view; copy a record before you modify it", i+1, CommandName(numberOf(t, entry)))
 		}
 	}
 }
@@ -119,7 +119,7 @@ func TestAMissingEventIsDetected(t *testing.T) {
 		d := n.driver(n.submit(nil))
 		before, next := n.s.View(), *d
 		mistake(&txn{State: n.s}, d, &next)
-		if err := missingEvent(NumberRecordStatuses, before, n.s); err == nil || !strings.Contains(err.Error(), want) {
+		if err := missingEvent(fsmpb.NumberRecordStatuses, before, n.s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // This file checks by mutation that the recorded logs protect every gate. It builds the package's tests once more, with an overlay in
@@ -120,7 +120,7 @@ func (m mutant) failsOn(steps [][]byte, covered coverage, want []byte) (fails bo
 
 // With the code of a release, whose command set you have added to corpora, the flag -record makes this test write that corpus first.
 func TestRecordedLogsNoticeTheRemovalOfEachGate(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	if gateHook == nil {
 		runWithGateHook(t)
 		return
@@ -183,7 +183,7 @@ func runWithGateHook(t *testing.T) {
 	t.Logf("%s", out)
 }
 
-const hookPackage = "github.com/ha-dispatcher/ha-dispatcher/internal/base/gatehook" // it exists only in the overlay
+const hookPackage = "github.com/ha-dispatcher/ha-dispatcher/internal/gatehook" // it exists only in the overlay
 
 const hookSource = `package gatehook
 
@@ -203,7 +203,7 @@ func writeGateOverlay(t *testing.T) string {
 	paths, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", format, ".").Output()
 	assert.NoError(t, err)
 	finder := gateFinder{t: t, constants: gateConstants(t), count: map[string]int{}}
-	sources := map[string]string{"../internal/base/gatehook/gatehook.go": hookSource}
+	sources := map[string]string{"../internal/gatehook/gatehook.go": hookSource}
 	for path := range strings.Lines(string(paths)) {
 		path = strings.TrimSpace(path)
 		if source, changed := finder.addHooks(path); changed {
@@ -227,7 +227,7 @@ func writeGateOverlay(t *testing.T) string {
 
 // gateConstants returns the values of the gates in package commandset.
 func gateConstants(t *testing.T) map[string]uint32 {
-	file, err := parser.ParseFile(token.NewFileSet(), "../internal/base/commandset/commandset.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../internal/commandset/commandset.go", nil, 0)
 	assert.NoError(t, err)
 	constants := map[string]uint32{}
 	for node := range ast.Preorder(file) {

@@ -178,7 +178,7 @@ func stamped(t *testing.T, entries [][]byte, set uint32) (steps [][]byte) {
 	for _, entry := range entries {
 		var c fsmpb.Command
 		var step []byte
-		if proto.Unmarshal(entry, &c) == nil && Number(c.Number).Since() != 0 && Number(c.Number).Since() <= set {
+		if proto.Unmarshal(entry, &c) == nil && CommandSince(Number(c.Number)) != 0 && CommandSince(Number(c.Number)) <= set {
 			c.CommandSet = set
 			var err error
 			step, err = proto.Marshal(&c)
@@ -253,7 +253,7 @@ func targetedLogs(t *testing.T) (logs [][][]byte) {
 	add := func(story func(*node)) {
 		n := newNode(t)
 		n.keep = true
-		n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
+		n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
 		story(n)
 		logs = append(logs, n.log)
 	}
@@ -261,13 +261,13 @@ func targetedLogs(t *testing.T) (logs [][][]byte) {
 		n.host("app")
 		other := hostedApp("app")
 		other.App.Spec = []byte("other")
-		n.do(NumberHostApp, other)
+		n.do(fsmpb.NumberHostApp, other)
 	})
 	const launchFailed, executorTerminated = 21, 1 // reasons of Mesos
 	const brokenAgent = "Failed to launch container: Failed to make the containerizer runtime directory"
 	for _, end := range []*Status{
-		{State: int32(TaskFailed), Reason: launchFailed, Message: brokenAgent},
-		{State: int32(TaskDropped), Reason: executorTerminated, Message: "Failed to chown directory to 'ann': No such user"},
+		{State: int32(fsmpb.TaskFailed), Reason: launchFailed, Message: brokenAgent},
+		{State: int32(fsmpb.TaskDropped), Reason: executorTerminated, Message: "Failed to chown directory to 'ann': No such user"},
 	} {
 		explain := func(st *Status) {
 			st.HasReason, st.Reason = true, end.Reason

@@ -53,7 +53,7 @@ func TestAnOldRequestThatLeavesTheWindowStaysWithItsDriverFromCommandSet6On(t *t
 		n.policy(func(p *Policy) { p.DedupWindow = 1 })
 		first := n.submit(nil)
 		n.set = set
-		n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: "another"})
+		n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "another"})
 		d, _ := n.s.Driver(first)
 		assert.Equal(t, "the driver has its origin", d.Origin != Origin{}, want)
 	}

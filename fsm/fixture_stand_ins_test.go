@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // With command sets 8 to 12, releases wrapped a large schedule or quota in a stand-in, which is a harmless record of the same kind.
@@ -55,7 +56,7 @@ func (p *standIns) wrap(rec *fsmpb.Record) *fsmpb.Record {
 	if s := rec.GetSchedule(); s != nil {
 		if strings.Contains(s.Name+"-", retrySuffix) || len(s.Cron)+len(s.Timezone)+len(s.User)+len(s.Note) > maxTextWithoutStandIn {
 			standIn := &fsmpb.Schedule{
-				Name: p.unusedName(), Cron: "@yearly", Overlap: OverlapForbid, Keep: 1, Paused: true, Driver: &fsmpb.SubmitDriver{},
+				Name: p.unusedName(), Cron: "@yearly", Overlap: schedule.OverlapForbid, Keep: 1, Paused: true, Driver: &fsmpb.SubmitDriver{},
 			}
 			return &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: standIn}, Actual: rec}
 		}

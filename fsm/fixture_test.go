@@ -145,8 +145,8 @@ func replayFixture(t *testing.T, set int) {
 		numbers[numberOf(t, entry)] = true
 	}
 	for n := range commands {
-		if numbers[n] != (int(n.Since()) <= set) {
-			t.Errorf("%s is of command set %d; in the log of set %d: %t, want %t", n.Name(), n.Since(), set, numbers[n], !numbers[n])
+		if numbers[n] != (int(CommandSince(n)) <= set) {
+			t.Errorf("%s is of command set %d; in the log of set %d: %t, want %t", CommandName(n), CommandSince(n), set, numbers[n], !numbers[n])
 		}
 	}
 	if diff := cmp.Diff(string(fixture(t, set, "state.json")), describe(s)); diff != "" {

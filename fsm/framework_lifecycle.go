@@ -175,7 +175,7 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 func (t *txn) abandonActive(frameworkID string) {
 	// Collect the drivers first, because firing their events removes them from the tree.
 	for _, d := range valuesWhere(t.records.active, func(*Driver) bool { return true }) {
-		event := t.retryOr(d, d.Current(), TaskLost, EventLost)
+		event := t.retryOr(d, d.Current(), fsmpb.TaskLost, EventLost)
 		next := *d
 		a := *d.Current()
 		a.EndedMs = t.timeMs

@@ -10,7 +10,7 @@ import (
 
 func (n *node) framework(event, id string) *fsmpb.Result {
 	n.t.Helper()
-	return n.do(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: event, FrameworkId: id, Message: "why"})
+	return n.do(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: event, FrameworkId: id, Message: "why"})
 }
 
 func TestTheFrameworkIDIsNeverReplacedSilently(t *testing.T) {
@@ -47,7 +47,7 @@ func TestAnEndedFrameworkRefusesSubmissionsAndSuggestsAReset(t *testing.T) {
 		t.Run(end, func(t *testing.T) {
 			n := subscribed(t)
 			n.framework(end, "fw")
-			r := n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})
+			r := n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})
 			wantCode(t, r.Code, CodeNotReady)
 			for _, part := range []string{"Scheduler is not ready to take requests", "ha-dispatcher cluster reset-framework", string(n.s.Framework().State)} {
 				if !strings.Contains(r.Message, part) {
@@ -55,7 +55,7 @@ func TestAnEndedFrameworkRefusesSubmissionsAndSuggestsAReset(t *testing.T) {
 				}
 			}
 			n.framework(FrameworkReset, "")
-			r = n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})
+			r = n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})
 			assert.Equal(t, "Message", r.Message, "Scheduler is not ready to take requests")
 			n.framework(FrameworkSubscribe, "fw-2")
 			n.submit(nil)
@@ -77,11 +77,11 @@ func TestAFrameworkResetEndsActiveAttempts(t *testing.T) {
 	over := n.finish(1)[0]
 	n.launch(launching)
 	for _, id := range []string{running, killing, again} {
-		n.status(n.launch(id), TaskRunning)
+		n.status(n.launch(id), fsmpb.TaskRunning)
 	}
 	n.kill(killing)
-	n.status(n.launch(retrying), TaskFailed)
-	n.status(n.launch(spent), TaskFailed)
+	n.status(n.launch(retrying), fsmpb.TaskFailed)
+	n.status(n.launch(spent), fsmpb.TaskFailed)
 	n.launch(spent)
 	n.framework(FrameworkRemove, "")
 	for _, id := range []string{launching, running, again} {
@@ -114,7 +114,7 @@ func TestASubscriptionRecordsTheNewMaster(t *testing.T) {
 	n := subscribed(t)
 	next := n.s.View().NextChange()
 	n.now++
-	r := n.do(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "other:5050"})
+	r := n.do(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "other:5050"})
 	wantCode(t, r.Code, CodeOK)
 	fw := n.s.Framework()
 	assert.Equal(t, "Master", fw.Master, "other:5050")

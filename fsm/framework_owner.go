@@ -62,7 +62,7 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 		fw.markDisconnected(clip(c.Message))
 		// An application yields alone. Its framework id can come from a user, who must not be able to retire the cluster.
 		fw.Retired = app == nil
-		t.recordEvent(&ClusterEvent{What: JournalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
+		t.recordEvent(&ClusterEvent{What: fsmpb.JournalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
 	}
 	announce := c.YieldTo != ""
 	t.storeFramework(app, fw, announce)
@@ -178,11 +178,6 @@ func (f *Framework) goBack(current Framework) {
 	}
 }
 
-// RetiredReason says why a cluster refuses requests after a rollback; see View.WhyRetired. It serves as a code in the
-// results and responses of releases 0.6.0 to 0.8.0, and never changes.
-const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --rollback'; use the old dispatcher, " +
-	"or see 'ha-dispatcher cluster reinstate --help'"
-
 // drillReason is the Framework.Message of a cluster that was retired for the drill of a restore or a recovery. The
 // records of releases 0.7.0 and 0.8.0 have no other code for that, so it must not change.
 const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done, " +
@@ -201,22 +196,23 @@ func (s *State) RetireForDrill() {
 func (v *View) WhyRetired() string {
 	reason := v.scalars.framework.Message
 	for e := range v.Journal { // command set 9 has no other place for the reason
-		if reason != "" || e.What == JournalClusterRetired || e.What == JournalMesosConnected {
+		if reason != "" || e.What == fsmpb.JournalClusterRetired || e.What == fsmpb.JournalMesosConnected {
 			break
 		}
-		if e.What == JournalFrameworkYielded {
+		if e.What == fsmpb.JournalFrameworkYielded {
 			reason = e.Message
 		}
 	}
-	return cmp.Or(reason, RetiredReason)
+	return cmp.Or(reason, fsmpb.RetiredReason)
 }
 
 // allowedWhenRetired lists the commands that a retired cluster still executes. They keep its nodes running and let
 // operators in. Any other command could invalidate the plan of a rollback, which is made from the retired state.
 var allowedWhenRetired = map[Number]bool{
-	NumberSetRetired: true, NumberSetPolicy: true, NumberUpsertNode: true, NumberRemoveNode: true, NumberRecordEvent: true,
-	NumberCreateToken: true, NumberRevokeToken: true, NumberMarkTokens: true, NumberUpdateFiles: true,
-	NumberImportDrivers: true, // the plan asks which drivers could have been imported
+	fsmpb.NumberSetRetired: true, fsmpb.NumberSetPolicy: true, fsmpb.NumberUpsertNode: true, fsmpb.NumberRemoveNode: true,
+	fsmpb.NumberRecordEvent: true,
+	fsmpb.NumberCreateToken: true, fsmpb.NumberRevokeToken: true, fsmpb.NumberMarkTokens: true, fsmpb.NumberUpdateFiles: true,
+	fsmpb.NumberImportDrivers: true, // the plan asks which drivers could have been imported
 }
 
 // applySetRetired retires the cluster, or reinstates it and the applications that have yielded. Retiring a cluster that

@@ -10,13 +10,13 @@ import (
 )
 
 func (n *node) yield(app, framework string) *fsmpb.Result {
-	return n.do(NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: framework, Generation: 4, YieldTo: "B", Message: "B owns it"})
+	return n.do(fsmpb.NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: framework, Generation: 4, YieldTo: "B", Message: "B owns it"})
 }
 
 func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
 	for app, id := range map[string]string{"": "fw", "app": "app-fw"} {
 		n := subscribed(t)
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
 		framework := func(n *node) Framework {
 			if a, found := n.s.App(app); found {
 				return a.Framework
@@ -36,7 +36,7 @@ func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
 		earlier := snapshot(t, n.s)
 		wantCode(t, n.yield(app, "replaced").Code, CodeFrameworkID)
 		wantCode(t, n.yield(app, id).Code, CodeOK)
-		n.do(NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: id})
+		n.do(fsmpb.NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: id})
 		wantYielded("after a late subscription")
 		n.s = restored(t, snapshot(t, n.s))
 		wantYielded("after a restart")
@@ -51,7 +51,7 @@ func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
 		assert.Equal(t, "a new cluster is retired", heir.s.Framework().Retired, false)
 
 		next := n.s.Feed().Next()
-		n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+		n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{})
 		assert.Equal(t, "the leader is woken", n.s.Feed().Next() > next, true)
 		n.s = restored(t, snapshot(t, n.s))
 		assert.Equal(t, "ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true, Replaces: "B", Confirmed: true})
@@ -70,12 +70,12 @@ func TestAYieldedFrameworkIsNotTornDownByARestore(t *testing.T) {
 
 func TestAReinstatedClusterReclaimsItsApplications(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
 	n.yield("", "fw")
-	n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
+	n.do(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true})
 	a, _ := n.s.App("app")
 	assert.Equal(t, "ownership after a retirement", a.Framework.Owner, Ownership{})
-	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+	n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{})
 	a, _ = n.s.App("app")
 	assert.Equal(t, "ownership after a reinstatement", a.Framework.Owner, Ownership{Pending: true, Replaces: "B", Confirmed: true})
 }
@@ -83,7 +83,7 @@ func TestAReinstatedClusterReclaimsItsApplications(t *testing.T) {
 func TestTheGenerationNeverFalls(t *testing.T) {
 	n := subscribed(t)
 	for _, generation := range []uint64{4, 3} {
-		n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: "fw", Generation: generation})
+		n.ok(fsmpb.NumberSetOwner, &fsmpb.SetOwner{FrameworkId: "fw", Generation: generation})
 		assert.Equal(t, "generation", n.s.Framework().Owner.Generation, 4)
 	}
 }
@@ -100,8 +100,8 @@ func TestAFrameworkThatHasEndedHasNoOwner(t *testing.T) {
 
 func TestARestoredApplicationDoesNotInheritTheRivalOfAnotherFramework(t *testing.T) {
 	n, other := subscribed(t), subscribed(t)
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "yielded"})
-	other.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "own"})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "yielded"})
+	other.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "own"})
 	wantCode(t, n.yield("app", "yielded").Code, CodeOK)
 	n.restoreAt(snapshot(t, other.s), Present{State: n.s.View()})
 	a, _ := n.s.App("app")
@@ -113,16 +113,16 @@ func TestAClusterThatIsInUseIsNotRetiredAsASpare(t *testing.T) {
 	busy.framework(FrameworkSubscribe, "fw")
 	busy.submit(nil)
 	for _, n := range []*node{connected, busy} {
-		wantCode(t, n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeConflict)
+		wantCode(t, n.do(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeConflict)
 	}
 }
 
 func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
-	for set, want := range map[uint32][2]string{9: {"master:5050", RetiredReason}, 10: {"", drillReason}} {
+	for set, want := range map[uint32][2]string{9: {"master:5050", fsmpb.RetiredReason}, 10: {"", drillReason}} {
 		production, spare := newNode(t), newNode(t)
 		production.set, spare.set = set, set
-		production.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "master:5050"})
-		spare.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
+		production.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "master:5050"})
+		spare.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true})
 		spare.restoreAt(snapshot(t, production.s), Present{State: spare.s.View()})
 		fw := spare.s.Framework()
 		assert.Equal(t, "master and reason", [2]string{fw.Master, spare.s.View().WhyRetired()}, want)
@@ -135,7 +135,7 @@ func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
 func TestASpareCanBeRetiredWhileItCommitsItsFrameworkID(t *testing.T) {
 	n := newNode(t)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw").Code, CodeOK)
-	wantCode(t, n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeOK)
+	wantCode(t, n.do(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeOK)
 }
 
 func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
@@ -143,11 +143,11 @@ func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
 	id := n.submit(nil)
 	earlier := snapshot(t, n.s)
 	_, changed := n.s.Retirement()
-	wantCode(t, n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeConflict)
-	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+	wantCode(t, n.do(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeConflict)
+	n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	<-changed
 	subscribe := &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: n.s.Framework().ID}
-	wantCode(t, n.do(NumberFrameworkEvent, subscribe).Code, CodeNotReady)
+	wantCode(t, n.do(fsmpb.NumberFrameworkEvent, subscribe).Code, CodeNotReady)
 	wantCode(t, n.kill(id).Code, CodeNotReady)
 	assert.Equal(t, "retired after a restart", restored(t, snapshot(t, n.s)).Framework().Retired, true)
 
@@ -157,15 +157,15 @@ func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
 	if fw.State == FrameworkSubscribed {
 		t.Errorf("the framework after a restore: got %+v, want it not subscribed", fw)
 	}
-	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
-	n.ok(NumberFrameworkEvent, subscribe)
+	n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{})
+	n.ok(fsmpb.NumberFrameworkEvent, subscribe)
 	n.resume()
 	n.launch(id)
 }
 
 func TestARetirementThatArrivesInASnapshotIsAnnounced(t *testing.T) {
 	leader, follower := newNode(t), newNode(t)
-	leader.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
+	leader.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true})
 	_, changed := follower.s.Retirement()
 	follower.restore(snapshot(t, leader.s))
 	select {
@@ -178,7 +178,7 @@ func TestARetirementThatArrivesInASnapshotIsAnnounced(t *testing.T) {
 func TestAnUnconfirmedOwnerStaysSoUntilItIsReinstated(t *testing.T) {
 	for app, id := range map[string]string{"": "fw", "app": "app-fw"} {
 		n := subscribed(t)
-		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
+		n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
 		wantOwner := func(when string, want Ownership) {
 			t.Helper()
 			fw := n.s.Framework()
@@ -188,17 +188,17 @@ func TestAnUnconfirmedOwnerStaysSoUntilItIsReinstated(t *testing.T) {
 			assert.Equal(t, "the ownership "+when, fw.Owner, want)
 		}
 		earlier, unanswered := snapshot(t, n.s), &fsmpb.SetOwner{AppId: app, FrameworkId: id, Unconfirmed: true}
-		n.ok(NumberSetOwner, unanswered)
+		n.ok(fsmpb.NumberSetOwner, unanswered)
 		n.s = restored(t, snapshot(t, n.s))
 		wantOwner("after a restart", Ownership{Unconfirmed: true})
 		n.restoreAt(earlier, Present{State: n.s.View()})
 		wantOwner("after a restore", Ownership{Pending: true, Unconfirmed: true})
-		n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+		n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{})
 		n.s = restored(t, snapshot(t, n.s))
 		wantOwner("after the confirmation", Ownership{Pending: true, Confirmed: true})
-		n.ok(NumberSetOwner, unanswered)
+		n.ok(fsmpb.NumberSetOwner, unanswered)
 		wantOwner("after a subscription that the confirmation has overtaken", Ownership{Pending: true, Confirmed: true})
-		n.ok(NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: id, Generation: 1})
+		n.ok(fsmpb.NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: id, Generation: 1})
 		wantOwner("after the next subscription", Ownership{Generation: 1})
 	}
 }
@@ -210,7 +210,7 @@ func TestTheEndOfADrillDoesNotConfirmTheOwner(t *testing.T) {
 	n.s = restored(t, snapshot(t, n.s))
 	assert.Contains(t, n.s.View().WhyRetired(), "drill")
 	assert.Equal(t, "the master during the drill", n.s.Framework().Master, "")
-	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+	n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{})
 	assert.Equal(t, "the ownership", n.s.Framework().Owner, Ownership{Pending: true})
 }
 
@@ -225,7 +225,7 @@ func TestAConfirmationConcernsOnlyFrameworksWhoseOwnerIsOpen(t *testing.T) {
 
 func TestAnImportCanContinueAfterARecovery(t *testing.T) {
 	n := newNode(t)
-	n.ok(NumberImportDriver, importOf("first", DriverQueued, 0))
+	n.ok(fsmpb.NumberImportDriver, importOf("first", DriverQueued, 0))
 	n.s.markOwnershipPending(n.s.View())
-	n.ok(NumberImportDriver, importOf("second", DriverQueued, 0))
+	n.ok(fsmpb.NumberImportDriver, importOf("second", DriverQueued, 0))
 }

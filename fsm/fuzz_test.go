@@ -29,7 +29,7 @@ func FuzzApply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, entry []byte) {
 		s := restored(t, base)
 		first := s.Apply(s.Index()+1, entry)
-		r, err := DecodeResult(first)
+		r, err := fsmpb.DecodeResult(first)
 		if err != nil || r.Index != s.Index() {
 			t.Fatalf("result %x: %v, want a valid one with index %d", first, err, s.Index())
 		}
@@ -68,7 +68,7 @@ func FuzzRestore(f *testing.F) {
 			t.Fatalf("the counts are %+v, want a sum of %d", c, v.Len())
 		}
 		for _, event := range []string{FrameworkRemove, FrameworkReset} { // covers all active drivers
-			entry, _ := Encode(NumberFrameworkEvent, Stamp{RequestID: RequestID{1}, TimeMs: 1}, &fsmpb.FrameworkEvent{Event: event})
+			entry, _ := Encode(fsmpb.NumberFrameworkEvent, Stamp{RequestID: RequestID{1}, TimeMs: 1}, &fsmpb.FrameworkEvent{Event: event})
 			s.Apply(s.Index()+1, entry)
 		}
 		restored(t, snapshotBytes(s))

@@ -40,7 +40,7 @@ func TestAGuaranteeStaysFirmUntilItIsToldOtherwiseOrRemoved(t *testing.T) {
 		{&fsmpb.SetQuota{Quota: &Quota{GuaranteedCores: 4}}, CodeOK, false, ""},
 	} {
 		step.change.Quota.Queue = "etl"
-		r := n.do(NumberSetQuota, step.change)
+		r := n.do(fsmpb.NumberSetQuota, step.change)
 		v := restored(t, snapshot(t, n.s)).View()
 		if firm := v.Quota("etl", "").GetFirm(); Code(r.Code) != step.code || firm != step.firm {
 			t.Fatalf("step %d: %v, firm %t; want %s, firm %t", i, r, firm, step.code, step.firm)
@@ -61,7 +61,7 @@ func TestEarlierEntriesIgnoreFirm(t *testing.T) {
 		n.set = commandset.FirmSince - 1
 		for _, q := range []*Quota{{Queue: "etl", GuaranteedCores: 1}, {Queue: "adhoc", Running: 1}, {User: "ann", Running: 1}} {
 			q.Firm = firm
-			n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearFirm: firm})
+			n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearFirm: firm})
 		}
 		return snapshot(t, n.s)
 	}
@@ -90,9 +90,9 @@ func TestAFirmGuaranteeComesBeforeAnOrdinaryOne(t *testing.T) {
 		n.quota(&Quota{Queue: "etl", Firm: c.firm})
 		n.quota(&Quota{Queue: "adhoc", GuaranteedCores: 6, Firm: c.victimFirm})
 		if c.last {
-			n.execStatus("notebook", "0", TaskFinished)
+			n.execStatus("notebook", "0", fsmpb.TaskFinished)
 		}
-		n.ok(NumberEnforceGuarantees, enforce)
+		n.ok(fsmpb.NumberEnforceGuarantees, enforce)
 		assert.Equal(t, name, n.wantExecutor("notebook", "2", ExecutorRunning).PreemptedBy == "etl", c.taken)
 	}
 }
@@ -100,6 +100,6 @@ func TestAFirmGuaranteeComesBeforeAnOrdinaryOne(t *testing.T) {
 func TestAFirmQueueLosesWhatItBorrows(t *testing.T) {
 	n, enforce := borrowing(t)
 	n.quota(&Quota{Queue: "adhoc", GuaranteedCores: 2, Firm: true})
-	n.ok(NumberEnforceGuarantees, enforce)
+	n.ok(fsmpb.NumberEnforceGuarantees, enforce)
 	assert.Equal(t, "PreemptedBy", n.wantExecutor("notebook", "2", ExecutorRunning).PreemptedBy, "etl")
 }

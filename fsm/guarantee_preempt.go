@@ -212,6 +212,6 @@ func (t *txn) preempt(e *Executor, c *Claim, graceMs int64) bool {
 	next.PreemptedBy, next.KillClockMs = c.Queue, t.logMs()+graceMs
 	t.indexExecutor(&next)
 	t.emitExecutorChange(&next, EventLeave, e.State)
-	t.appendEvent(&ClusterEvent{What: JournalPreempted, Subject: e.AppID, Message: "executor " + e.TaskID() + " was " + reason})
+	t.appendEvent(&ClusterEvent{What: fsmpb.JournalPreempted, Subject: e.AppID, Message: "executor " + e.TaskID() + " was " + reason})
 	return true
 }

@@ -11,14 +11,14 @@ import (
 // borrowing returns a state in which a notebook has three executors, and a command that preempts two of them.
 func borrowing(t *testing.T) (*node, *fsmpb.EnforceGuarantees) {
 	n := subscribed(t)
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", GuaranteedCores: 4}})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", GuaranteedCores: 4}})
 	app := hostedApp("notebook")
 	app.Queue, app.App.Totals, app.App.MaxAgentFailures = "adhoc", []*ProfileTotal{{Total: 3}}, 1
-	n.ok(NumberHostApp, app)
+	n.ok(fsmpb.NumberHostApp, app)
 	n.appEvent("notebook", FrameworkSubscribe, "notebook-framework")
 	for _, id := range []string{"0", "1", "2"} {
 		wantCode(t, n.tryExecutor("notebook", 2, 100).Code, CodeOK)
-		n.execStatus("notebook", id, TaskRunning)
+		n.execStatus("notebook", id, fsmpb.TaskRunning)
 	}
 	return n, &fsmpb.EnforceGuarantees{
 		Claims: []*Claim{{Queue: "etl", DriverId: n.submit(of("etl", ""))}}, GraceMs: 30_000,
@@ -28,29 +28,29 @@ func borrowing(t *testing.T) (*node, *fsmpb.EnforceGuarantees) {
 
 func TestAPreemptedExecutorIsKilledAtItsFirstDeadline(t *testing.T) {
 	n, c := borrowing(t)
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	n.s = restored(t, snapshot(t, n.s))
 	assert.Equal(t, "claims", len(n.s.View().Claims()), 1)
 	c.Overdue = []*fsmpb.ExecutorRef{{AppId: "notebook", Number: 0}, {AppId: "notebook", Number: 2}, {AppId: "unknown"}}
 	n.now += 20_000
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	n.wantExecutor("notebook", "2", ExecutorRunning)
 	n.now += 10_000
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	n.wantExecutor("notebook", "0", ExecutorRunning)
 	assert.Equal(t, "reason", n.wantExecutor("notebook", "2", ExecutorDraining).Reason,
 		"preempted for "+c.Claims[0].DriverId+" under the guarantee of queue 'etl'")
 
-	n.execStatus("notebook", "1", TaskFailed)
+	n.execStatus("notebook", "1", fsmpb.TaskFailed)
 	assert.Equal(t, "agents with failures", len(n.hostedAs("notebook").Exclusions), 0)
 }
 
 func TestAnOutdatedKillLeavesTheLastExecutor(t *testing.T) {
 	n, c := borrowing(t)
-	n.ok(NumberEnforceGuarantees, c)
-	n.execStatus("notebook", "0", TaskFinished)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
+	n.execStatus("notebook", "0", fsmpb.TaskFinished)
 	n.now += 30_000
-	n.ok(NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Overdue: c.Preemptions[0].Executors})
+	n.ok(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Overdue: c.Preemptions[0].Executors})
 	n.wantExecutor("notebook", "2", ExecutorDraining)
 	n.wantExecutor("notebook", "1", ExecutorRunning)
 }
@@ -59,18 +59,18 @@ func TestAnOutdatedPreemptionTakesNothing(t *testing.T) {
 	for name, change := range map[string]func(n *node, driver string){
 		"the job was killed":       func(n *node, driver string) { n.kill(driver) },
 		"the job was launched":     func(n *node, driver string) { n.launch(driver) },
-		"a victim has ended":       func(n *node, _ string) { n.execStatus("notebook", "1", TaskFinished) },
-		"the victims are the last": func(n *node, _ string) { n.execStatus("notebook", "0", TaskFinished) },
+		"a victim has ended":       func(n *node, _ string) { n.execStatus("notebook", "1", fsmpb.TaskFinished) },
+		"the victims are the last": func(n *node, _ string) { n.execStatus("notebook", "0", fsmpb.TaskFinished) },
 		"the victims got a guarantee": func(n *node, _ string) {
-			n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "adhoc", GuaranteedCores: 3}})
+			n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "adhoc", GuaranteedCores: 3}})
 		},
 		"the guarantee was removed": func(n *node, _ string) {
-			n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearGuaranteedCores: true})
+			n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearGuaranteedCores: true})
 		},
 	} {
 		n, c := borrowing(t)
 		change(n, c.Claims[0].DriverId)
-		n.ok(NumberEnforceGuarantees, c)
+		n.ok(fsmpb.NumberEnforceGuarantees, c)
 		assert.Equal(t, name+": notice", n.wantExecutor("notebook", "2", ExecutorRunning).LeaveReason, "")
 	}
 }
@@ -87,7 +87,7 @@ func TestMalformedClaimsAreRefused(t *testing.T) {
 	} {
 		n, c := borrowing(t)
 		spoil(c)
-		wantCode(t, n.do(NumberEnforceGuarantees, c).Code, CodeMalformed)
+		wantCode(t, n.do(fsmpb.NumberEnforceGuarantees, c).Code, CodeMalformed)
 	}
 }
 
@@ -95,11 +95,12 @@ func TestPreemptedExecutorsAreKilledDespiteANoticeOfMaintenance(t *testing.T) {
 	n, c := borrowing(t)
 	n.set = CommandVersion
 	agent := n.wantExecutor("notebook", "0", ExecutorRunning).AgentID
-	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: "notebook", Agents: []*fsmpb.Maintenance{{AgentId: agent, StartMs: n.now}}})
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberAnnounceMaintenance,
+		&fsmpb.AnnounceMaintenance{AppId: "notebook", Agents: []*fsmpb.Maintenance{{AgentId: agent, StartMs: n.now}}})
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	n.now += c.GraceMs
 	c.Overdue = c.Preemptions[0].Executors
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	n.wantExecutor("notebook", "1", ExecutorDraining)
 	n.wantExecutor("notebook", "2", ExecutorDraining)
 }
@@ -111,7 +112,7 @@ func TestSeveralPreemptionsTogetherLeaveAQueueItsGuarantee(t *testing.T) {
 		both := c.Preemptions[0].Executors
 		c.Preemptions = []*fsmpb.Preemption{{Executors: both[:1]}, {Executors: both[1:]}}
 		for range 2 {
-			n.ok(NumberEnforceGuarantees, c)
+			n.ok(fsmpb.NumberEnforceGuarantees, c)
 			assert.Equal(t, "the first one stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), false)
 			assert.Equal(t, "the second one stays", n.wantExecutor("notebook", "1", ExecutorRunning).Staying(), true)
 		}
@@ -125,7 +126,7 @@ func TestNothingIsPreemptedInVain(t *testing.T) {
 	for name, change := range map[string]func(*node, *fsmpb.EnforceGuarantees){
 		"the claimant has stopped": func(n *node, c *fsmpb.EnforceGuarantees) {
 			c.Claims[0].AppId = n.host("app").ID
-			n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app"})
+			n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app"})
 		},
 		"another victim is not hosted": func(n *node, c *fsmpb.EnforceGuarantees) {
 			alsoTake(c, n.app("app", 2))
@@ -141,20 +142,20 @@ func TestNothingIsPreemptedInVain(t *testing.T) {
 	} {
 		n, c := borrowing(t)
 		change(n, c)
-		n.ok(NumberEnforceGuarantees, c)
+		n.ok(fsmpb.NumberEnforceGuarantees, c)
 		assert.Equal(t, name+": the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
 	}
 }
 
 func TestAnExecutorThatAwaitsMaintenanceIsNoSubstituteForAVictim(t *testing.T) {
 	n, c := borrowing(t)
-	n.ok(NumberSetTotals, &fsmpb.SetTotals{AppId: "notebook", Totals: []*ProfileTotal{{Total: 4}}})
-	n.execStatus("notebook", n.executor("notebook", "old"), TaskRunning)
-	n.execStatus("notebook", "0", TaskFinished)
-	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{
+	n.ok(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "notebook", Totals: []*ProfileTotal{{Total: 4}}})
+	n.execStatus("notebook", n.executor("notebook", "old"), fsmpb.TaskRunning)
+	n.execStatus("notebook", "0", fsmpb.TaskFinished)
+	n.ok(fsmpb.NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{
 		AppId: "notebook", Agents: []*fsmpb.Maintenance{{AgentId: "old", StartMs: n.now}},
 	})
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	assert.Equal(t, "the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
 }
 
@@ -163,21 +164,21 @@ func TestVictimsCountOnlyAgainstTheGuaranteeOfTheirOwnQueue(t *testing.T) {
 	n.quota(&Quota{Queue: "adhoc", GuaranteedCores: 2})
 	app := hostedApp("other")
 	app.Queue, app.App.Totals = "ml", []*ProfileTotal{{Total: 2}}
-	n.ok(NumberHostApp, app)
+	n.ok(fsmpb.NumberHostApp, app)
 	n.appEvent("other", FrameworkSubscribe, "other-framework")
 	for range 2 {
-		n.execStatus("other", n.executor("other", "a"), TaskRunning)
+		n.execStatus("other", n.executor("other", "a"), fsmpb.TaskRunning)
 	}
 	c.Preemptions[0].Executors = append(c.Preemptions[0].Executors, &fsmpb.ExecutorRef{AppId: "other"})
-	n.ok(NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
 	assert.Equal(t, "the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), false)
 }
 
 func TestADrainedExecutorDoesNotCountAsTheOneThatStays(t *testing.T) {
 	n, c := borrowing(t)
-	n.ok(NumberEnforceGuarantees, c)
-	n.execStatus("notebook", "0", TaskKilling, byDrain)
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
+	n.execStatus("notebook", "0", fsmpb.TaskKilling, byDrain)
 	n.now += c.GraceMs
-	n.ok(NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Overdue: c.Preemptions[0].Executors})
+	n.ok(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Overdue: c.Preemptions[0].Executors})
 	n.wantExecutor("notebook", "1", ExecutorRunning)
 }

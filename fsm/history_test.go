@@ -35,8 +35,8 @@ func (n *node) endIn(queue string, keepMs int64) string {
 func (n *node) endAppIn(queue, id string, size int) {
 	c := hostedApp(id)
 	c.Queue, c.App.Spec = queue, make([]byte, size)
-	n.ok(NumberHostApp, c)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
+	n.ok(fsmpb.NumberHostApp, c)
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
 }
 
 func TestABusyTeamPushesOutOnlyItsOwnRecords(t *testing.T) {
@@ -60,13 +60,13 @@ func TestABusyTeamPushesOutOnlyItsOwnRecords(t *testing.T) {
 		"the run of a deleted schedule": func(n *node) bool {
 			n.scheduleIn("finance", "nightly")
 			n.advance("nightly")
-			run := n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{n.now}}).DriverId
+			run := n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{n.now}}).DriverId
 			n.kill(run)
 			n.s.records.kept.all = padded[uint64, *Driver]{n.s.records.kept.all, maxKept - 5}
 			for range 5 {
 				n.endIn("research", dayMs)
 			}
-			n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "nightly"})
+			n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "nightly"})
 			assert.Equal(n.t, "drivers with a retention time", n.s.records.kept.len(), maxKept)
 			return wasFound(n.s.Driver(run))
 		},
@@ -160,7 +160,7 @@ func TestTheLargestGroupGivesUpItsOldestRecord(t *testing.T) {
 				if restricted[queue] {
 					q.AllowedUsers = []string{"ann"}
 				}
-				n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearAllowedUsers: true})
+				n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearAllowedUsers: true})
 			case r.IntN(20) == 0:
 				n.restart()
 			default:

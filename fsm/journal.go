@@ -13,53 +13,6 @@ import (
 // ClusterEvent is an entry of the journal. It must not be changed.
 type ClusterEvent = fsmpb.ClusterEvent
 
-// The kinds of journal entry, as they are shown to users. Later releases may add kinds without a new
-// command set.
-const (
-	JournalLeaderElected        = "leader elected"
-	JournalLeadershipHandedOver = "leadership handed over" // to Node, if a target was chosen
-	JournalNodeStarted          = "node started"
-	JournalNodeUnhealthy        = "node unhealthy"
-	JournalNodeHealthy          = "node healthy again"
-	JournalNodeAdded            = "node added"
-	JournalNodeRemoved          = "node removed"
-	JournalMesosConnected       = "Mesos connected"
-	JournalMesosDisconnected    = "Mesos disconnected"
-	JournalAgentLost            = "agent lost"
-	JournalAgentExcluded        = "agent excluded"
-	JournalAgentAdmitted        = "agent admitted" // after it has passed its trial
-	JournalAgentPaused          = "agent paused"
-	JournalAgentResumed         = "agent resumed"
-	JournalFrameworkRemoved     = "framework removed"
-	JournalFrameworkReset       = "framework reset"
-	JournalClusterRetired       = "cluster retired"
-	JournalClusterReinstated    = "cluster reinstated"
-	JournalClusterPaused        = "cluster paused"
-	JournalClusterResumed       = "cluster resumed"
-	JournalQueueFull            = "queue full"
-	JournalSnapshotSaved        = "snapshot saved"
-	JournalSnapshotRestored     = "snapshot restored"
-	JournalDriversImported      = "drivers imported"
-	JournalDriverKilled         = "driver killed"
-	JournalAppStopped           = "application stopped"
-	JournalHostExcluded         = "host excluded"
-	JournalHostAdmitted         = "host admitted"
-	JournalTokenCreated         = "token created"
-	JournalTokenRevoked         = "token revoked"
-	JournalScheduleSet          = "schedule set"
-	JournalSchedulePaused       = "schedule paused"
-	JournalScheduleResumed      = "schedule resumed"
-	JournalScheduleDeleted      = "schedule deleted"
-	JournalScheduleGiven        = "schedule given" // to another user
-	JournalBackfillCancelled    = "backfill cancelled"
-	JournalRunsMissed           = "runs missed" // runs of a schedule
-	JournalQuotaSet             = "quota set"
-	JournalWebhookSet           = "webhook set"
-	JournalWebhookRemoved       = "webhook removed"
-	JournalPreempted            = "executor preempted"
-	JournalFrameworkYielded     = "framework yielded" // to another cluster
-)
-
 // The limits of the journal. They are part of the log's contract.
 const (
 	maxJournal = 256 // entries
@@ -108,8 +61,8 @@ func (t *txn) publishEvent(e *ClusterEvent) {
 // appendEvent adds a clipped copy of an event to the journal, and returns that entry. Recent similar entries are merged
 // into it, and a full journal evicts one entry.
 func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
-	clipText := func(s string) string { return Clip(s, maxEventText) }
-	change, formerQueue := Clip(e.Change, maxChangeText), e.FormerQueue
+	clipText := func(s string) string { return fsmpb.Clip(s, maxEventText) }
+	change, formerQueue := fsmpb.Clip(e.Change, maxChangeText), e.FormerQueue
 	detailed := t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
 		What: clipText(e.What), Node: clipText(e.Node), Subject: clipText(e.Subject), User: clipText(e.User),
@@ -148,11 +101,14 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 // such entries are never merged.
 func isAdministrative(e *ClusterEvent) bool {
 	switch e.What {
-	case JournalQuotaSet, JournalTokenCreated, JournalTokenRevoked, JournalNodeAdded, JournalNodeRemoved, JournalHostAdmitted,
-		JournalScheduleSet, JournalSchedulePaused, JournalScheduleResumed, JournalScheduleDeleted, JournalScheduleGiven,
-		JournalBackfillCancelled, JournalFrameworkReset, JournalSnapshotRestored, JournalClusterRetired, JournalClusterReinstated,
-		JournalWebhookSet, JournalWebhookRemoved,
-		JournalAgentPaused, JournalAgentResumed:
+	case fsmpb.JournalQuotaSet, fsmpb.JournalTokenCreated, fsmpb.JournalTokenRevoked, fsmpb.JournalNodeAdded, fsmpb.JournalNodeRemoved,
+		fsmpb.JournalHostAdmitted,
+		fsmpb.JournalScheduleSet, fsmpb.JournalSchedulePaused, fsmpb.JournalScheduleResumed, fsmpb.JournalScheduleDeleted,
+		fsmpb.JournalScheduleGiven,
+		fsmpb.JournalBackfillCancelled, fsmpb.JournalFrameworkReset, fsmpb.JournalSnapshotRestored, fsmpb.JournalClusterRetired,
+		fsmpb.JournalClusterReinstated,
+		fsmpb.JournalWebhookSet, fsmpb.JournalWebhookRemoved,
+		fsmpb.JournalAgentPaused, fsmpb.JournalAgentResumed:
 		return true
 	}
 	return e.Change != ""
@@ -184,10 +140,10 @@ func evictionIndex(journal []*ClusterEvent) int {
 func (t *txn) recordFrameworkEvent(c *fsmpb.FrameworkEvent) {
 	switch fw := t.scalars.framework; {
 	case fw.State == FrameworkSubscribed && c.Master != "": // otherwise, Mesos doesn't know the framework yet
-		t.recordEvent(&ClusterEvent{What: JournalMesosConnected, Message: c.Master})
+		t.recordEvent(&ClusterEvent{What: fsmpb.JournalMesosConnected, Message: c.Master})
 	case fw.State == FrameworkDisconnected && fw.Master != "":
-		t.recordEvent(&ClusterEvent{What: JournalMesosDisconnected, Message: c.Message})
+		t.recordEvent(&ClusterEvent{What: fsmpb.JournalMesosDisconnected, Message: c.Message})
 	case fw.State == FrameworkRemoved, fw.State == FrameworkTornDown:
-		t.recordEvent(&ClusterEvent{What: JournalFrameworkRemoved, Message: c.Message})
+		t.recordEvent(&ClusterEvent{What: fsmpb.JournalFrameworkRemoved, Message: c.Message})
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -24,9 +25,9 @@ import (
 // marker is in the IDs and texts of the jobs in the queue finance.
 const marker = "takeover"
 
-// journalKinds returns the values of the constants Journal* in this package's source.
+// journalKinds returns the values of the constants Journal* in the source of package fsmpb.
 func journalKinds(t *testing.T) (kinds []string) {
-	for _, name := range assert.Must(filepath.Glob("*.go")) {
+	for _, name := range assert.Must(filepath.Glob("../internal/fsmpb/*.go")) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
@@ -57,7 +58,7 @@ type journalStep struct {
 // journalSteps returns steps that, in this order, cause every kind of entry. They use the real command where Apply writes the entry.
 // The other entries are recorded with the fields that their senders set.
 func journalSteps(n *node) []journalStep {
-	const app, schedule = marker + "-app", marker + "-schedule"
+	const app, nightly = marker + "-app", marker + "-schedule"
 	markedDriver := func(c *fsmpb.SubmitDriver) {
 		inFinance(c)
 		c.IdPrefix = marker + "-"
@@ -66,13 +67,13 @@ func journalSteps(n *node) []journalStep {
 		c.Spec = []byte(marker)
 	}
 	setSchedule := func(name, queue, change string) {
-		c := &fsmpb.SetSchedule{Schedule: newSchedule(name, OverlapAllow), SubmissionChange: change}
+		c := &fsmpb.SetSchedule{Schedule: newSchedule(name, schedule.OverlapAllow), SubmissionChange: change}
 		markedDriver(c.Schedule.Driver)
 		c.Schedule.Driver.Queue, c.Schedule.Driver.IdPrefix = queue, ""
 		if old, found := n.s.View().Schedule(name); found {
 			c.Revision = old.Revision
 		}
-		n.ok(NumberSetSchedule, c)
+		n.ok(fsmpb.NumberSetSchedule, c)
 	}
 	hostApp := func(id, queue string) {
 		c := hostedApp(id)
@@ -80,95 +81,98 @@ func journalSteps(n *node) []journalStep {
 		c.App.Name = id
 		c.App.Spec = []byte(id)
 		c.App.MaxAgentFailures = 1
-		n.ok(NumberHostApp, c)
+		n.ok(fsmpb.NumberHostApp, c)
 		n.appEvent(id, FrameworkSubscribe, "fw-"+id)
 		for range 3 {
-			n.execStatus(id, n.executor(id, "agent"), TaskRunning)
+			n.execStatus(id, n.executor(id, "agent"), fsmpb.TaskRunning)
 		}
 	}
 	preempt := func(victim, queue string) {
-		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: queue, GuaranteedCores: 100}})
+		n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: queue, GuaranteedCores: 100}})
 		claimant := n.submit(func(c *fsmpb.SubmitDriver) {
 			markedDriver(c)
 			c.Queue, c.IdPrefix = queue, "driver-" // the entry has the claimant's ID, which is not secret
 		})
-		n.ok(NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{
+		n.ok(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{
 			Claims: []*Claim{{Queue: queue, DriverId: claimant}}, GraceMs: 30_000,
 			Preemptions: []*fsmpb.Preemption{{Executors: []*fsmpb.ExecutorRef{{AppId: victim, Number: 2}}}},
 		})
 	}
 	apply := func(number Number, body proto.Message) func() { return func() { n.ok(number, body) } }
-	record := func(e *ClusterEvent) func() { return apply(NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) }
+	record := func(e *ClusterEvent) func() { return apply(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) }
 	aboutApp := func(kind string) journalStep {
 		return journalStep{kind, true, record(&ClusterEvent{What: kind, Subject: app, User: "root", Message: marker, Change: marker})}
 	}
 	steps := []journalStep{
-		{JournalDriverKilled, true, func() {
-			n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submit(markedDriver), Reason: marker})
+		{fsmpb.JournalDriverKilled, true, func() {
+			n.ok(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submit(markedDriver), Reason: marker})
 		}},
-		{JournalDriverKilled, false, func() { n.kill(n.submit(nil)) }},
+		{fsmpb.JournalDriverKilled, false, func() { n.kill(n.submit(nil)) }},
 
-		{JournalScheduleSet, true, func() { setSchedule(schedule, "finance", marker) }},
-		{JournalSchedulePaused, true, apply(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: schedule, Paused: true, Note: marker})},
-		{JournalScheduleResumed, true, apply(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: schedule})},
-		{JournalRunsMissed, true, func() {
-			n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{
-				Name: schedule, Revision: n.schedule(schedule).Revision, NextMs: n.now + minuteMs, Missed: 1, MissedMs: n.now,
+		{fsmpb.JournalScheduleSet, true, func() { setSchedule(nightly, "finance", marker) }},
+		{fsmpb.JournalSchedulePaused, true, apply(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: nightly, Paused: true, Note: marker})},
+		{fsmpb.JournalScheduleResumed, true, apply(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: nightly})},
+		{fsmpb.JournalRunsMissed, true, func() {
+			n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{
+				Name: nightly, Revision: n.schedule(nightly).Revision, NextMs: n.now + minuteMs, Missed: 1, MissedMs: n.now,
 			})
 		}},
-		{JournalBackfillCancelled, true, func() {
-			n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: schedule, TimesMs: []int64{1000, 2000}, Kind: string(RunBackfill), User: "ann"})
-			n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: schedule})
+		{fsmpb.JournalBackfillCancelled, true, func() {
+			n.ok(fsmpb.NumberRunSchedule,
+				&fsmpb.RunSchedule{Name: nightly, TimesMs: []int64{1000, 2000}, Kind: string(fsmpb.RunBackfill), User: "ann"})
+			n.ok(fsmpb.NumberCancelBackfill, &fsmpb.CancelBackfill{Name: nightly})
 		}},
-		{JournalScheduleGiven, true, apply(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: schedule, Owner: "carl"})},
-		{JournalScheduleDeleted, true, apply(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: schedule})},
-		{JournalScheduleSet, false, func() { setSchedule("moved", "", "public") }},
-		{JournalScheduleSet, true, func() { setSchedule("moved", "finance", "now "+marker) }},
-		{JournalScheduleSet, true, func() { setSchedule("moved", "", "was "+marker) }},
+		{fsmpb.JournalScheduleGiven, true, apply(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: nightly, Owner: "carl"})},
+		{fsmpb.JournalScheduleDeleted, true, apply(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: nightly})},
+		{fsmpb.JournalScheduleSet, false, func() { setSchedule("moved", "", "public") }},
+		{fsmpb.JournalScheduleSet, true, func() { setSchedule("moved", "finance", "now "+marker) }},
+		{fsmpb.JournalScheduleSet, true, func() { setSchedule("moved", "", "was "+marker) }},
 
-		{JournalPreempted, true, func() {
+		{fsmpb.JournalPreempted, true, func() {
 			hostApp(app, "finance")
 			preempt(app, "etl")
 		}},
-		{JournalPreempted, false, func() {
+		{fsmpb.JournalPreempted, false, func() {
 			hostApp("notebook", "adhoc")
 			preempt("notebook", "finance")
 		}},
-		{JournalHostExcluded, true, func() { n.execStatus(app, "0", TaskFailed, func(s *Status) { s.Message = marker }) }},
-		aboutApp(JournalHostExcluded), aboutApp(JournalHostAdmitted), aboutApp(JournalAppStopped),
-		{JournalFrameworkYielded, true, func() { n.yield(app, "fw-"+app) }},
+		{fsmpb.JournalHostExcluded, true, func() { n.execStatus(app, "0", fsmpb.TaskFailed, func(s *Status) { s.Message = marker }) }},
+		aboutApp(fsmpb.JournalHostExcluded), aboutApp(fsmpb.JournalHostAdmitted), aboutApp(fsmpb.JournalAppStopped),
+		{fsmpb.JournalFrameworkYielded, true, func() { n.yield(app, "fw-"+app) }},
 		// A node may record an entry after its application has been deleted.
-		{JournalAppStopped, true, record(&ClusterEvent{What: JournalAppStopped, Subject: marker + "-deleted"})},
+		{fsmpb.JournalAppStopped, true, record(&ClusterEvent{What: fsmpb.JournalAppStopped, Subject: marker + "-deleted"})},
 
-		{JournalQuotaSet, false, apply(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "finance", Paused: true}})},
-		{JournalAgentExcluded, false, apply(NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{
+		{fsmpb.JournalQuotaSet, false, apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "finance", Paused: true}})},
+		{fsmpb.JournalAgentExcluded, false, apply(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{
 			Next: &AgentExclusion{AgentId: "bad", UntilMs: 1, Job: app, Queue: "finance", Reason: marker},
 		})},
-		{JournalAgentAdmitted, false, func() {
-			n.ok(NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Old: n.s.AgentExclusions()[0], Next: &AgentExclusion{AgentId: "bad"}})
+		{fsmpb.JournalAgentAdmitted, false, func() {
+			n.ok(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Old: n.s.AgentExclusions()[0], Next: &AgentExclusion{AgentId: "bad"}})
 		}},
-		{JournalAgentPaused, false, apply(NumberPauseAgent, &fsmpb.PauseAgent{Host: "h", Paused: true})},
-		{JournalAgentResumed, false, apply(NumberPauseAgent, &fsmpb.PauseAgent{Host: "h"})},
-		{JournalTokenCreated, false, func() { n.token("ci", RoleRead, 0) }},
-		{JournalTokenRevoked, false, apply(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})},
-		{JournalWebhookSet, false, func() { n.setWebhook("finance", "http://127.0.0.1/"+marker) }},
-		{JournalWebhookRemoved, false, func() { n.setWebhook("finance", "") }},
-		{JournalMesosDisconnected, false, func() { n.framework(FrameworkDisconnect, "fw") }},
-		{JournalMesosConnected, false, apply(NumberFrameworkEvent,
+		{fsmpb.JournalAgentPaused, false, apply(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{Host: "h", Paused: true})},
+		{fsmpb.JournalAgentResumed, false, apply(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{Host: "h"})},
+		{fsmpb.JournalTokenCreated, false, func() { n.token("ci", RoleRead, 0) }},
+		{fsmpb.JournalTokenRevoked, false, apply(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})},
+		{fsmpb.JournalWebhookSet, false, func() { n.setWebhook("finance", "http://127.0.0.1/"+marker) }},
+		{fsmpb.JournalWebhookRemoved, false, func() { n.setWebhook("finance", "") }},
+		{fsmpb.JournalMesosDisconnected, false, func() { n.framework(FrameworkDisconnect, "fw") }},
+		{fsmpb.JournalMesosConnected, false, apply(fsmpb.NumberFrameworkEvent,
 			&fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})},
-		{JournalFrameworkYielded, false, func() {
+		{fsmpb.JournalFrameworkYielded, false, func() {
 			n.yield("", "fw")
-			n.ok(NumberSetRetired, &fsmpb.SetRetired{}) // reinstates the cluster
+			n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{}) // reinstates the cluster
 		}},
-		{JournalFrameworkRemoved, false, func() { n.framework(FrameworkRemove, "fw") }},
-		{JournalSnapshotRestored, false, func() { n.s.Recover(time.UnixMilli(n.now)) }},
-		{JournalClusterResumed, false, n.resume},
+		{fsmpb.JournalFrameworkRemoved, false, func() { n.framework(FrameworkRemove, "fw") }},
+		{fsmpb.JournalSnapshotRestored, false, func() { n.s.Recover(time.UnixMilli(n.now)) }},
+		{fsmpb.JournalClusterResumed, false, n.resume},
 	}
 	// Add a kind here only if its sender puts nothing of a job into the entry.
 	for _, kind := range []string{
-		JournalLeaderElected, JournalLeadershipHandedOver, JournalNodeStarted, JournalNodeUnhealthy, JournalNodeHealthy, JournalNodeAdded,
-		JournalNodeRemoved, JournalAgentLost, JournalFrameworkReset, JournalClusterRetired, JournalClusterReinstated, JournalQueueFull,
-		JournalSnapshotSaved, JournalSnapshotRestored, JournalDriversImported, JournalClusterPaused,
+		fsmpb.JournalLeaderElected, fsmpb.JournalLeadershipHandedOver, fsmpb.JournalNodeStarted, fsmpb.JournalNodeUnhealthy,
+		fsmpb.JournalNodeHealthy, fsmpb.JournalNodeAdded,
+		fsmpb.JournalNodeRemoved, fsmpb.JournalAgentLost, fsmpb.JournalFrameworkReset, fsmpb.JournalClusterRetired,
+		fsmpb.JournalClusterReinstated, fsmpb.JournalQueueFull,
+		fsmpb.JournalSnapshotSaved, fsmpb.JournalSnapshotRestored, fsmpb.JournalDriversImported, fsmpb.JournalClusterPaused,
 	} {
 		steps = append(steps, journalStep{kind, false, record(&ClusterEvent{What: kind, Node: "n1", Subject: "cluster", User: "root"})})
 	}

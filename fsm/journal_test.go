@@ -12,7 +12,7 @@ import (
 
 func (n *node) recordEvent(what, about string) {
 	n.t.Helper()
-	n.ok(NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: what, Node: about}})
+	n.ok(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: what, Node: about}})
 }
 
 // journal returns what happened, latest first: what, about whom, by whom, and how often.
@@ -34,19 +34,19 @@ func TestCommandsAreRecordedInTheJournal(t *testing.T) {
 		{func() { n.framework(FrameworkSubscribe, "fw") }, ""}, // Mesos has not heard of it yet
 		{func() { n.framework(FrameworkDisconnect, "fw") }, ""},
 		{func() {
-			n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
+			n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
 		}, "Mesos connected 1"},
 		{func() { n.submit(nil) }, ""},
 		{func() { n.launch("driver-0001") }, ""},
-		{func() { n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-0001", User: "ann"}) }, "driver killed driver-0001 ann 1"},
-		{func() { n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-0001", User: "bob"}) }, ""}, // it was being killed already
-		{func() { n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-9999", User: "bob"}) }, ""},
+		{func() { n.ok(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-0001", User: "ann"}) }, "driver killed driver-0001 ann 1"},
+		{func() { n.ok(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-0001", User: "bob"}) }, ""}, // it was being killed already
+		{func() { n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "driver-9999", User: "bob"}) }, ""},
 		{func() { n.framework(FrameworkDisconnect, "fw") }, "Mesos disconnected 1"},
 		{func() { n.framework(FrameworkRemove, "fw") }, "framework removed 1"},
 		{func() { n.token("ci", RoleRead, 0) }, "token created ci root 1"},
-		{func() { n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci", User: "eve"}) }, "token revoked ci eve 1"},
-		{func() { n.recordEvent(JournalLeaderElected, "n2") }, "leader elected n2 1"},
-		{func() { n.do(NumberRecordEvent, &fsmpb.RecordEvent{}) }, ""},
+		{func() { n.ok(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci", User: "eve"}) }, "token revoked ci eve 1"},
+		{func() { n.recordEvent(fsmpb.JournalLeaderElected, "n2") }, "leader elected n2 1"},
+		{func() { n.do(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{}) }, ""},
 	} {
 		before := n.journal()
 		c.do()
@@ -68,9 +68,9 @@ func TestSimilarEventsShareAJournalEntry(t *testing.T) {
 	first := n.now
 	for range 300 {
 		n.now += 1000
-		n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submit(nil), User: "ann"})
-		n.recordEvent(JournalNodeUnhealthy, "n3")
-		n.recordEvent(JournalNodeHealthy, "n3")
+		n.ok(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submit(nil), User: "ann"})
+		n.recordEvent(fsmpb.JournalNodeUnhealthy, "n3")
+		n.recordEvent(fsmpb.JournalNodeHealthy, "n3")
 	}
 	const all = "node healthy again n3 300; node unhealthy n3 300; driver killed driver-0300 ann 300; Mesos connected 1"
 	got := n.journal()
@@ -81,12 +81,12 @@ func TestSimilarEventsShareAJournalEntry(t *testing.T) {
 		return false
 	})
 	n.now += mergeWindowMs
-	n.recordEvent(JournalNodeHealthy, "n3")
+	n.recordEvent(fsmpb.JournalNodeHealthy, "n3")
 	if got := n.journal(); got != "node healthy again n3 1; "+all {
 		t.Errorf("much later: %s, want %v", got, "node healthy again n3 1; "+all)
 	}
 	for i := range maxJournal {
-		n.recordEvent(JournalNodeStarted, fmt.Sprint("m", i))
+		n.recordEvent(fsmpb.JournalNodeStarted, fmt.Sprint("m", i))
 	}
 	if got := n.journal(); strings.Count(got, ";") != maxJournal-1 || strings.Contains(got, "n3") {
 		t.Errorf("journal %q, want the latest %d events, without n3", got, maxJournal)
@@ -97,7 +97,7 @@ func TestSimilarEventsShareAJournalEntry(t *testing.T) {
 func TestEarlierCommandSetsHaveNoJournal(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
-	entry, err := Encode(NumberKillDriver, n.stamp(), &fsmpb.KillDriver{DriverId: id})
+	entry, err := Encode(fsmpb.NumberKillDriver, n.stamp(), &fsmpb.KillDriver{DriverId: id})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,12 +110,12 @@ func TestEarlierCommandSetsHaveNoJournal(t *testing.T) {
 func TestAFullJournalDropsItsOldestEventBesideAnOldMember(t *testing.T) {
 	n := newNode(t)
 	n.set = commandset.JournalChangesSince - 1
-	n.recordEvent(JournalLeaderElected, "n1")
+	n.recordEvent(fsmpb.JournalLeaderElected, "n1")
 	for range maxJournal {
 		n.now += mergeWindowMs
-		n.recordEvent(JournalNodeAdded, "n2")
+		n.recordEvent(fsmpb.JournalNodeAdded, "n2")
 	}
-	assert.Equal(t, "the oldest event", n.s.scalars.journal[0].What, JournalNodeAdded)
+	assert.Equal(t, "the oldest event", n.s.scalars.journal[0].What, fsmpb.JournalNodeAdded)
 }
 
 func TestEachChangeOfAQuotaHasAJournalEntryWithItsValues(t *testing.T) {
@@ -134,7 +134,7 @@ func TestEachChangeOfAQuotaHasAJournalEntryWithItsValues(t *testing.T) {
 		{&Quota{Queue: "b", AllowedUsers: []string{"y", "z"}}, "queue b: now allows z, no longer allows x"},
 		{&Quota{Queue: "b", GuaranteedCores: 2, Firm: true}, "queue b: guaranteed cores 2, firm"},
 	} {
-		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
+		n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
 		journal := n.s.View().scalars.journal
 		if e := journal[len(journal)-1]; len(journal) != i+1 || e.Subject+": "+e.Change != c.want {
 			t.Errorf("entry %d is %v, want %q as entry %d", len(journal), e, c.want, i+1)
@@ -146,7 +146,7 @@ func TestChangesInOlderLogEntriesMergeAndHaveNoValues(t *testing.T) {
 	n := newNode(t)
 	n.set = commandset.JournalChangesSince - 1
 	for _, queue := range []string{"a", "b"} {
-		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: queue, Running: 1}})
+		n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: queue, Running: 1}})
 	}
 	if got := n.s.View().scalars.journal; len(got) != 1 || got[0].Count != 2 || got[0].Change != "" {
 		t.Errorf("got %v, want one entry for both, without values", got)
@@ -155,12 +155,12 @@ func TestChangesInOlderLogEntriesMergeAndHaveNoValues(t *testing.T) {
 
 func TestAScriptDisplacesOnlyItsOwnJournalEntries(t *testing.T) {
 	n := newNode(t)
-	n.recordEvent(JournalLeaderElected, "n1")
+	n.recordEvent(fsmpb.JournalLeaderElected, "n1")
 	n.token("ci", RoleRead, 0)
 	n.token("cd", RoleRead, 0)
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: "bob", Running: 1, ChangedBy: "ann"}})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: "bob", Running: 1, ChangedBy: "ann"}})
 	for i := range 600 {
-		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: fmt.Sprint(i), Running: 1, ChangedBy: "root"}})
+		n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: fmt.Sprint(i), Running: 1, ChangedBy: "root"}})
 	}
 	journal := n.s.View().scalars.journal
 	assert.Equal(t, "entries", len(journal), maxJournal)

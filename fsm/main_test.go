@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
-var update = flag.Bool("update", false, "write the stored fixtures anew; only before their format is released")
+var update = flag.Bool("update", false, "rewrite docs/reference/lifecycles.md and the stored fixtures; those only before their release")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -39,7 +39,7 @@ func newNode(t testing.TB) *node { return &node{t: t, s: New(), now: startMs, se
 // subscribed returns a node whose framework can accept drivers.
 func subscribed(t testing.TB) *node {
 	n := newNode(t)
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
 	return n
 }
 
@@ -72,7 +72,7 @@ func (n *node) raw(entry []byte) *fsmpb.Result {
 		n.log = append(n.log, entry)
 	}
 	n.collect(entry)
-	r, err := DecodeResult(n.s.Apply(n.index, entry))
+	r, err := fsmpb.DecodeResult(n.s.Apply(n.index, entry))
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func (n *node) ok(number Number, body proto.Message) *fsmpb.Result {
 	n.t.Helper()
 	r := n.do(number, body)
 	if err := ResultError(r); err != nil {
-		n.t.Fatalf("%s refused: %v", number.Name(), err)
+		n.t.Fatalf("%s refused: %v", CommandName(number), err)
 	}
 	return r
 }
@@ -95,7 +95,7 @@ func (n *node) policy(change func(*Policy)) {
 	n.t.Helper()
 	p := proto.Clone(n.s.Policy()).(*Policy)
 	change(p)
-	n.ok(NumberSetPolicy, p)
+	n.ok(fsmpb.NumberSetPolicy, p)
 }
 
 func (n *node) submit(change func(*fsmpb.SubmitDriver)) string {
@@ -104,7 +104,7 @@ func (n *node) submit(change func(*fsmpb.SubmitDriver)) string {
 	if change != nil {
 		change(c)
 	}
-	return n.ok(NumberSubmitDriver, c).DriverId
+	return n.ok(fsmpb.NumberSubmitDriver, c).DriverId
 }
 
 func supervised(c *fsmpb.SubmitDriver) { c.Supervise = true }
@@ -118,13 +118,13 @@ func (n *node) in(state DriverState, supervise bool) string {
 	}
 	switch state {
 	case DriverRunning:
-		n.status(id, TaskRunning)
+		n.status(id, fsmpb.TaskRunning)
 	case DriverKilling:
 		n.kill(id)
 	case DriverRetrying:
-		n.status(id, TaskFailed)
+		n.status(id, fsmpb.TaskFailed)
 	case DriverFinished:
-		n.status(id, TaskFinished)
+		n.status(id, fsmpb.TaskFinished)
 	}
 	wantState(n.t, n.driver(id), state)
 	return id
@@ -144,7 +144,7 @@ func (n *node) launch(id string) string {
 	n.t.Helper()
 	attempt := n.driver(id).NextAttempt
 	task := TaskID(id, attempt)
-	r := n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	r := n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, Attempt: attempt, TaskId: task, AgentId: "agent-1", AgentHost: "host-1", FrameworkId: "fw-" + task, SecretHash: []byte("hash"),
 	}}})
 	if c := Code(r.Launches[0].Code); c != CodeOK {
@@ -159,12 +159,12 @@ func (n *node) status(task string, state TaskState, change ...func(*Status)) *fs
 	for _, c := range change {
 		c(st)
 	}
-	return n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{st}}).Statuses[0]
+	return n.ok(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{st}}).Statuses[0]
 }
 
 func (n *node) kill(id string) *fsmpb.Result {
 	n.t.Helper()
-	return n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "asked"})
+	return n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "asked"})
 }
 
 func reason(r int32) func(*Status) {

@@ -61,7 +61,8 @@ var memoLimits = [memoTables]struct {
 	namedRunOutcomes: {7 * dayMs, 32 << 20},
 	requestAnswers:   {dayMs, 8 << 20},
 	tokenUsers:       {365 * dayMs, 1 << 20},
-	// A memo can be renewed until its day is UsageDays old, so twice as many days must fit. They are limited one by one.
+	// An update makes a memo new again, and can come until its day is UsageDays old. So the table has room for twice that many
+	// days, each of which is limited to maxUsageBytesPerDay.
 	dailyUsage: {UsageDays * dayMs, 128 << 20},
 }
 

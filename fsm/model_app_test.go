@@ -13,18 +13,18 @@ func (e *entries) app(s *State, pick func(string, int) int) (Number, proto.Messa
 	id := []string{"coarse", "fine"}[pick("app", 2)]
 	a, found := s.App(id)
 	if !found && id == "coarse" && pick("hosted", 2) == 0 {
-		return NumberHostApp, hostedApp(id)
+		return fsmpb.NumberHostApp, hostedApp(id)
 	}
 	if !found {
 		c := &fsmpb.RegisterApp{AppId: id, Name: "n", MaxAgentFailures: 2, ExcludeMs: 3000}
 		if id == "coarse" {
 			c.Totals = []*ProfileTotal{{Total: int64(pick("total", 4))}}
 		}
-		return NumberRegisterApp, c
+		return fsmpb.NumberRegisterApp, c
 	}
 	events := []string{FrameworkSubscribe, FrameworkSubscribe, FrameworkSubscribe, FrameworkDisconnect, FrameworkRemove, FrameworkReset}
 	if a.Framework.State != FrameworkSubscribed && pick("subscribe", 2) == 0 {
-		return NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: id, Event: &fsmpb.FrameworkEvent{
+		return fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: id, Event: &fsmpb.FrameworkEvent{
 			Event: events[pick("event", 6)], FrameworkId: "fw", Master: "m",
 		}}
 	}
@@ -38,37 +38,39 @@ func (e *entries) app(s *State, pick func(string, int) int) (Number, proto.Messa
 			l.Executor = a.OnAgent(agent).First
 		}
 		c.Launches = []*fsmpb.ExecutorLaunch{l, {Number: l.Number + 1, AgentId: agent, Cpus: 0.5, Executor: l.Executor}}
-		return NumberLaunchTasks, c
+		return fsmpb.NumberLaunchTasks, c
 	case 3:
-		return NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: []*fsmpb.ExecutorLaunch{{Number: a.NextNumber, AgentId: agent, Cores: 1}}}
+		return fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id,
+			Launches: []*fsmpb.ExecutorLaunch{{Number: a.NextNumber, AgentId: agent, Cores: 1}}}
 	case 4, 5, 6, 7:
 		st := &Status{TaskId: task, State: int32(pick("state", 15)), Uuid: []byte{byte(pick("uuid", 5))}}
-		st.HasReason, st.Reason = true, int32([]int{0, ReasonReconciliation, ReasonInvalidOffers}[pick("reason", 3)])
-		return NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: id, Statuses: []*Status{st}}
+		st.HasReason, st.Reason = true, int32([]int{0, reasonReconciliation, reasonInvalidOffers}[pick("reason", 3)])
+		return fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: id, Statuses: []*Status{st}}
 	case 8:
-		return NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: []string{task}, Reason: "asked"}
+		return fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: []string{task}, Reason: "asked"}
 	case 9:
 		c := &fsmpb.EndAgentExecutor{AppId: id, AgentId: agent, Reason: "lost"}
 		if x := a.OnAgent(agent); x != nil {
 			c.First = x.First + uint64(pick("other executor", 4)/3)
 		}
-		return NumberEndAgentExecutor, c
+		return fsmpb.NumberEndAgentExecutor, c
 	case 10:
-		return NumberSetTotals, &fsmpb.SetTotals{AppId: id, Totals: []*ProfileTotal{{Total: int64(pick("total", 5))}}}
+		return fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: id, Totals: []*ProfileTotal{{Total: int64(pick("total", 5))}}}
 	case 11:
-		return NumberKeepApp, &fsmpb.KeepApp{AppId: id}
+		return fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: id}
 	case 12:
-		return NumberExpireApp, &fsmpb.ExpireApp{AppId: id, Heard: a.Heard - uint64(pick("heard before", 3)), Reason: "away"}
+		return fsmpb.NumberExpireApp, &fsmpb.ExpireApp{AppId: id, Heard: a.Heard - uint64(pick("heard before", 3)), Reason: "away"}
 	case 15:
 		refs := []*fsmpb.ExecutorRef{{AppId: id, Number: a.NextNumber - 1}}
-		return NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{
+		return fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{
 			Claims: []*Claim{{Queue: defaultQueue, AppId: "fine"}}, Preemptions: []*fsmpb.Preemption{{Executors: refs}}, Overdue: refs, GraceMs: int64(pick("grace", 2)),
 		}
 	case 13:
-		return NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: id, Agents: []*fsmpb.Maintenance{{AgentId: agent, StartMs: e.now}}}
+		return fsmpb.NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: id,
+			Agents: []*fsmpb.Maintenance{{AgentId: agent, StartMs: e.now}}}
 	}
 	if pick("stop", 6) == 0 {
-		return NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: "asked"}
+		return fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: "asked"}
 	}
-	return NumberExcludeHost, &fsmpb.ExcludeHost{AppId: id, AgentId: agent, UntilMs: e.now + 500, Lift: pick("lift", 2) == 0}
+	return fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: id, AgentId: agent, UntilMs: e.now + 500, Lift: pick("lift", 2) == 0}
 }

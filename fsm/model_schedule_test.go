@@ -17,7 +17,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 var (
@@ -28,7 +29,7 @@ var (
 // Whatever happens to schedules in a short queue with quotas, Apply returns, keeps the limits, and neither
 // loses nor repeats a run. A node that starts from a snapshot has the same indexes, results and state.
 func TestSchedulesKeepTheirRulesForAnyLog(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	var applying atomic.Pointer[trial]
 	defer stopEndlessLoops(&applying)()
 	reached := map[string]int{}
@@ -41,7 +42,7 @@ func TestSchedulesKeepTheirRulesForAnyLog(t *testing.T) {
 	want := []string{"a blocked schedule", "a held run", "a delayed run", "a skipped run", "a rerun", "a backfill's run", "an archive"}
 	want = append(want, "a waiting replacement", "a chain of replacements", "a refused replacement")
 	for number := range commands {
-		want = append(want, number.Name())
+		want = append(want, CommandName(number))
 	}
 	for _, what := range want {
 		if reached[what] == 0 {
@@ -109,7 +110,7 @@ func newTrial(t *testing.T, seed uint64, reached map[string]int) *trial {
 func (m *trial) Fatalf(format string, args ...any) {
 	m.Helper()
 	m.T.Fatalf("-model.seed=%d, entry %d of command set %d, %s {%v}: %s",
-		m.seed, m.index.Load(), m.workload.set(), m.number.Name(), m.body, fmt.Sprintf(format, args...))
+		m.seed, m.index.Load(), m.workload.set(), CommandName(m.number), m.body, fmt.Sprintf(format, args...))
 }
 
 func (m *trial) reach(what string, did bool) {
@@ -130,7 +131,7 @@ func (m *trial) run(applying *atomic.Pointer[trial]) {
 		if !bytes.Equal(out, late.Apply(index, data)) {
 			m.Fatalf("a restored state has a different result")
 		}
-		r, err := DecodeResult(out)
+		r, err := fsmpb.DecodeResult(out)
 		if err != nil {
 			m.Fatalf("decode the result: %v", err)
 		}
@@ -201,7 +202,7 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 	accepted := !Code(r.Code).Refused() && !r.RepeatedRequest
 	if row, known := commands[m.number]; known {
 		body, _ := row.decode(nil)
-		frequent := m.number >= NumberSetSchedule && m.number < NumberRegisterApp // the others are rare here, and may be refused
+		frequent := m.number >= fsmpb.NumberSetSchedule && m.number < fsmpb.NumberRegisterApp // the others are rare here, and may be refused
 		m.reach(row.name, proto.MessageName(body) == proto.MessageName(m.body) && (accepted || !frequent))
 	}
 	if c, is := m.body.(*fsmpb.SubmitDriver); is && (accepted && Code(r.Code) == CodeOK || Code(r.Code) == CodeQueueFull) {
@@ -220,7 +221,7 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 			m.checkLaunch(before, after, d)
 		case c.Event == "submit" && d.scheduled():
 			m.checkNewRun(after, d)
-			if d.Run.Kind == RunRegular {
+			if d.Run.Kind == fsmpb.RunRegular {
 				submitted[d.Run.Schedule]++
 			}
 		}
@@ -237,13 +238,13 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 		if skipped := int(s.Skipped - old.Skipped); pendingRuns(s)+submitted[s.Name]+skipped != want {
 			m.Fatalf("of %d runs, %d were submitted and %d skipped: %+v became %+v", want, submitted[s.Name], skipped, old, s)
 		}
-		if was, is := len(unheldRuns(before, old)), len(unheldRuns(after, s)); s.Overlap != OverlapAllow && is > max(was, 1) {
+		if was, is := len(unheldRuns(before, old)), len(unheldRuns(after, s)); s.Overlap != schedule.OverlapAllow && is > max(was, 1) {
 			m.Fatalf("%d runs overlap: %+v, want at most %d", is, s, max(was, 1))
 		}
 		m.checkProgress(after, s)
 		m.checkBackfill(after, s)
 		m.reach("a blocked schedule", s.Blocked)
-		m.reach("a delayed run", s.CountWaiting(WaitDelayed) > 0)
+		m.reach("a delayed run", s.CountWaiting(fsmpb.WaitDelayed) > 0)
 		m.reach("a skipped run", s.Skipped > old.Skipped)
 	}
 }
@@ -303,24 +304,24 @@ func (m *trial) checkNewRun(v *View, d *Driver) {
 	s, _ := v.records.schedules.Get(d.Run.Schedule)
 	slot := Run{Schedule: s.Name, TimeMs: d.Run.TimeMs}
 	switch d.Run.Kind {
-	case RunRegular:
+	case fsmpb.RunRegular:
 		if m.slots[slot] {
 			m.Fatalf("%s is the second run for its time", d.ID)
 		}
 		m.slots[slot] = true
-	case RunBackfill:
+	case fsmpb.RunBackfill:
 		if s.HoldsBackfill() {
 			m.Fatalf("%s was submitted during a pause", d.ID)
 		}
 		m.reach("a backfill's run", true)
-	case RunAgain:
+	case fsmpb.RunAgain:
 		m.reach("a rerun", true)
 	}
 }
 
 // pendingRuns counts the regular runs that have not been submitted yet.
 func pendingRuns(s *Schedule) int {
-	return len(s.Waiting) - s.CountWaiting(WaitBackfill)
+	return len(s.Waiting) - s.CountWaiting(fsmpb.WaitBackfill)
 }
 
 // requestedRuns returns how many regular runs the accepted command adds to a schedule.
@@ -331,12 +332,12 @@ func (m *trial) requestedRuns(s *Schedule) int {
 			return 1
 		}
 	case *fsmpb.RunSchedule:
-		if c.Name == s.Name && RunKind(c.Kind) == RunRegular {
+		if c.Name == s.Name && RunKind(c.Kind) == fsmpb.RunRegular {
 			return len(c.TimesMs)
 		}
 	case *fsmpb.CancelBackfill:
 		if c.Name == s.Name {
-			return -s.CountWaiting(WaitRequested)
+			return -s.CountWaiting(fsmpb.WaitRequested)
 		}
 	}
 	return 0
@@ -359,8 +360,8 @@ func unheldRuns(v *View, s *Schedule) []*Driver {
 // nextRun returns the time and the kind of the run that is to be submitted next. The time is 0 if there is none.
 func nextRun(v *View, s *Schedule) (int64, RunKind) {
 	first := s.firstWaiting()
-	if s.Overlap == OverlapQueueAll && first.Reason == WaitDelayed && v.CheckAccess(s.Driver.Queue, s.Driver.User) != nil {
-		return 0, RunRegular
+	if s.Overlap == schedule.OverlapQueueAll && first.Reason == fsmpb.WaitDelayed && v.CheckAccess(s.Driver.Queue, s.Driver.User) != nil {
+		return 0, fsmpb.RunRegular
 	}
 	return first.Ms, first.kind()
 }
@@ -373,16 +374,16 @@ func (m *trial) checkProgress(v *View, s *Schedule) {
 	if m.workload.upgrade == 0 {
 		m.checkGivingWay(v, s)
 	}
-	// Before command set 7, a change to OverlapAllow takes effect only with the next run.
-	if len(unheldRuns(v, s)) > 0 && (s.Overlap != OverlapAllow || m.workload.upgrade > 0) {
+	// Before command set 7, a change to schedule.OverlapAllow takes effect only with the next run.
+	if len(unheldRuns(v, s)) > 0 && (s.Overlap != schedule.OverlapAllow || m.workload.upgrade > 0) {
 		return
 	}
 	ms, kind := nextRun(v, s)
 	for _, d := range unendedRuns(v, s) {
-		if d.Run.Held && (d.Run.Kind != RunBackfill || !s.HoldsBackfill()) {
+		if d.Run.Held && (d.Run.Kind != fsmpb.RunBackfill || !s.HoldsBackfill()) {
 			m.Fatalf("%s is held for no reason: %+v", d.ID, s)
 		}
-		if kind == RunBackfill && d.Run.Kind == RunBackfill && d.State == DriverQueued {
+		if kind == fsmpb.RunBackfill && d.Run.Kind == fsmpb.RunBackfill && d.State == DriverQueued {
 			ms = 0 // a backfill has one run in the queue at a time
 		}
 	}
@@ -394,11 +395,12 @@ func (m *trial) checkProgress(v *View, s *Schedule) {
 // checkGivingWay checks that only a full queue keeps a regular run behind runs of other kinds that are still queued.
 func (m *trial) checkGivingWay(v *View, s *Schedule) {
 	ahead := unheldRuns(v, s)
-	if ms, kind := nextRun(v, s); ms == 0 || kind != RunRegular || len(ahead) == 0 || s.Overlap == OverlapAllow {
+	if ms, kind := nextRun(v, s); ms == 0 || kind != fsmpb.RunRegular || len(ahead) == 0 || s.Overlap == schedule.OverlapAllow {
 		return
 	}
 	stays := slices.ContainsFunc(ahead, func(d *Driver) bool {
-		return d.Run.Kind == RunRegular || d.State.Active() || d.State == DriverRetrying && m.workload.set() < commandset.OutcomesSince
+		return d.Run.Kind == fsmpb.RunRegular || d.State.Active() ||
+			(d.State == DriverRetrying && m.workload.set() < commandset.OutcomesSince)
 	})
 	// With quotas, the room that a run has may vanish when the others give way; see startRuns.
 	if stays && s.Blocked || !stays && !s.Blocked && !m.hadQuotas {
@@ -412,9 +414,9 @@ func (m *trial) checkBackfill(v *View, s *Schedule) {
 	if b == nil {
 		return
 	}
-	open := s.WaitingMs(WaitBackfill)
+	open := s.WaitingMs(fsmpb.WaitBackfill)
 	for _, d := range unendedRuns(v, s) {
-		if d.Run.Kind == RunBackfill {
+		if d.Run.Kind == fsmpb.RunBackfill {
 			open = append(open, d.Run.TimeMs)
 		}
 		m.reach("a held run", d.Run.Held)

@@ -239,19 +239,19 @@ func (e *entries) body(s *State, pick func(string, int) int) (Number, proto.Mess
 			c.DriverId = []string{"m-1", "m-2", "m-retry-1", " ", "m/3"}[pick("id", 5)]
 			c.DriverId += fmt.Sprintf("-%dx", e.count)
 		}
-		return NumberSubmitDriver, c
+		return fsmpb.NumberSubmitDriver, c
 	case 3:
-		return NumberKillDriver, &fsmpb.KillDriver{DriverId: d.ID, Reason: "asked"}
+		return fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: d.ID, Reason: "asked"}
 	case 4, 5, 6, 7:
 		n := d.NextAttempt + uint32(pick("wrong attempt", 8)/7)
-		return NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+		return fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 			DriverId: d.ID, Attempt: n, TaskId: TaskID(d.ID, n), AgentId: "a",
 		}}}
 	case 8, 9, 10, 11, 12:
 		st := &Status{TaskId: TaskID(d.ID, d.NextAttempt-uint32(1+pick("back", 10)/8)), State: int32(pick("state", 15))}
-		st.HasReason, st.Reason = true, int32([]int{0, ReasonReconciliation, ReasonInvalidOffers}[pick("reason", 3)])
+		st.HasReason, st.Reason = true, int32([]int{0, reasonReconciliation, reasonInvalidOffers}[pick("reason", 3)])
 		st.Uuid = []byte{byte(pick("uuid", 5))}
-		return NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{st}}
+		return fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{st}}
 	case 13:
 		return e.rare(s, d, pick)
 	case 14:
@@ -266,11 +266,12 @@ func (e *entries) rare(s *State, d *Driver, pick func(string, int) int) (Number,
 	switch pick("rare", 11) {
 	case 9, 10:
 		q := &Quota{User: []string{"ann", AnyUser}[pick("user", 2)], Running: uint32(pick("running", 3)), TotalCores: float64(pick("total", 5))}
-		return NumberSetQuota, &fsmpb.SetQuota{Quota: q, Keep: &fsmpb.QuotaFields{Running: pick("keep", 2) == 0}}
+		return fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q, Keep: &fsmpb.QuotaFields{Running: pick("keep", 2) == 0}}
 	case 8:
-		return NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: []string{"", "a", "b"}[pick("what", 3)], Node: []string{"", "n1"}[pick("node", 2)]}}
+		return fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: []string{"", "a", "b"}[pick("what", 3)],
+			Node: []string{"", "n1"}[pick("node", 2)]}}
 	case 0, 1:
-		return NumberSetPolicy, &Policy{
+		return fsmpb.NumberSetPolicy, &Policy{
 			MaxDrivers: int32(pick("max", 30)), RetainedDrivers: int32(pick("retained", 15)), MaxRetries: int32(pick("retries", 4)),
 			RetryWaitMaxS: 60, DedupWindow: int32(pick("window", 40)), WaitForUnreachable: pick("wait", 2) == 0,
 			BackoffResetMs: int64(pick("reset", 2)) * 4000, MaxDriversCountsLaunched: pick("launched", 2) == 0,
@@ -281,14 +282,14 @@ func (e *entries) rare(s *State, d *Driver, pick func(string, int) int) (Number,
 		if id == "" || pick("foreign", 6) == 0 {
 			id = []string{"fw-a", "fw-b"}[pick("id", 2)]
 		}
-		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: events[pick("event", 6)], FrameworkId: id, Master: "m"}
+		return fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: events[pick("event", 6)], FrameworkId: id, Master: "m"}
 	case 4:
-		return NumberRejectDriver, &fsmpb.RejectDriver{DriverId: d.ID, Reason: "impossible"}
+		return fsmpb.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: d.ID, Reason: "impossible"}
 	case 7:
-		return NumberRecordFailure, &fsmpb.RecordFailure{TaskId: TaskID(d.ID, uint32(pick("attempt", 4))), Failure: &Failure{Reason: "why"}}
+		return fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: TaskID(d.ID, uint32(pick("attempt", 4))), Failure: &Failure{Reason: "why"}}
 	case 5:
 		id, n := []string{"i-1", "i-2", d.ID}[pick("import", 3)], uint32(pick("attempt", 4))
-		return NumberImportDriver, &fsmpb.ImportDriver{
+		return fsmpb.NumberImportDriver, &fsmpb.ImportDriver{
 			FrameworkId: []string{"fw-a", "fw-b"}[pick("id", 2)], Attempt: n, TaskId: TaskID(id, n), Retries: int32(n),
 			State:  []string{"QUEUED", "RUNNING", "RETRYING", "FINISHED"}[pick("state", 4)],
 			Driver: &fsmpb.SubmitDriver{DriverId: id, Supervise: pick("supervise", 2) == 0},
@@ -296,9 +297,9 @@ func (e *entries) rare(s *State, d *Driver, pick func(string, int) int) (Number,
 	}
 	id := []string{"", "n1", "n2"}[pick("node", 3)]
 	if pick("remove", 2) == 0 {
-		return NumberRemoveNode, &fsmpb.RemoveNode{Id: id}
+		return fsmpb.NumberRemoveNode, &fsmpb.RemoveNode{Id: id}
 	}
-	return NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: id, Version: "1"}}
+	return fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: id, Version: "1"}}
 }
 
 func (e *entries) driver(s *State, pick func(string, int) int) *Driver {
@@ -329,7 +330,7 @@ func TestEveryNodeReachesTheSameStateForAnyLog(t *testing.T) {
 		for i := range steps {
 			data := e.draw(t, first)
 			if i == 0 {
-				data, _ = Encode(NumberFrameworkEvent, Stamp{RequestID: RequestID{9}, TimeMs: e.now},
+				data, _ = Encode(fsmpb.NumberFrameworkEvent, Stamp{RequestID: RequestID{9}, TimeMs: e.now},
 					&fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw-a"})
 			}
 			index := uint64(i + 1)

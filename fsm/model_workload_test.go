@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // workload draws commands for a few schedules and users that compete for a short queue, mixed with all other
@@ -29,29 +30,30 @@ func (c *workload) command(s *State) (Number, proto.Message) {
 	v := s.View()
 	switch state := s.Framework().State; {
 	case c.count == 1 && c.oneIn(8):
-		return NumberImportDriver, importOf("i-1", DriverRunning, 1)
+		return fsmpb.NumberImportDriver, importOf("i-1", DriverRunning, 1)
 	case c.count == 1 && c.oneIn(8):
-		return NumberImportDrivers, &fsmpb.ImportDrivers{Drivers: []*fsmpb.ImportDriver{importOf("i-1", DriverQueued, 0), importOf("i-2", DriverRetrying, 2)}}
+		return fsmpb.NumberImportDrivers, &fsmpb.ImportDrivers{Drivers: []*fsmpb.ImportDriver{importOf("i-1", DriverQueued, 0),
+			importOf("i-2", DriverRetrying, 2)}}
 	case state == FrameworkNew && !c.oneIn(4):
-		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: cmp.Or(s.Framework().ID, "fw-a")}
+		return fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: cmp.Or(s.Framework().ID, "fw-a")}
 	case (state == FrameworkRemoved || state == FrameworkTornDown) && c.oneIn(3):
-		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkReset}
+		return fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkReset}
 	case s.Framework().Retired && c.oneIn(5):
-		return NumberSetRetired, &fsmpb.SetRetired{}
-	case c.count%97 == 0 && c.set() >= NumberSetRetired.Since():
-		return NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true}
-	case c.count%89 == 0 && c.set() >= NumberSetOwner.Since():
+		return fsmpb.NumberSetRetired, &fsmpb.SetRetired{}
+	case c.count%97 == 0 && c.set() >= CommandSince(fsmpb.NumberSetRetired):
+		return fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true}
+	case c.count%89 == 0 && c.set() >= CommandSince(fsmpb.NumberSetOwner):
 		owner := &fsmpb.SetOwner{FrameworkId: s.Framework().ID, Generation: uint64(c.pick("generation", 4)), Replaces: "A"}
 		if c.oneIn(2) {
 			owner.YieldTo = "B"
 		} else {
 			owner.Unconfirmed = c.count%2 == 0
 		}
-		return NumberSetOwner, owner
+		return fsmpb.NumberSetOwner, owner
 	case v.records.webhooks.Len() > 0 && c.oneIn(10): // few logs have a webhook, so those must use it
 		return c.webhook()
 	case v.Policy().MaxDrivers > 5 && c.oneIn(4):
-		return NumberSetPolicy, c.policy()
+		return fsmpb.NumberSetPolicy, c.policy()
 	}
 	switch n := c.pick("kind", 100); {
 	case n < 32:
@@ -96,15 +98,15 @@ func (c *workload) submission() *fsmpb.SubmitDriver {
 func (c *workload) operate() (Number, proto.Message) {
 	switch user := c.user(); c.pick("operate", 10) {
 	case 0:
-		return NumberSetPolicy, c.policy()
+		return fsmpb.NumberSetPolicy, c.policy()
 	case 1:
-		return NumberCreateToken, &fsmpb.CreateToken{Token: newToken(user, RoleSubmit), ValidMs: oneOf[int64](c, 0, 9000)}
+		return fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: newToken(user, RoleSubmit), ValidMs: oneOf[int64](c, 0, 9000)}
 	case 2:
-		return NumberRevokeToken, &fsmpb.RevokeToken{Name: user}
+		return fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: user}
 	case 3:
-		return NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf(user)}}
+		return fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf(user)}}
 	case 4:
-		if c.set() >= NumberSetWebhook.Since() {
+		if c.set() >= CommandSince(fsmpb.NumberSetWebhook) {
 			return c.webhook()
 		}
 	case 5:
@@ -112,14 +114,14 @@ func (c *workload) operate() (Number, proto.Message) {
 			break
 		}
 		if c.oneIn(2) {
-			return NumberPauseAgent, &fsmpb.PauseAgent{AgentId: oneOf(c, "", "a1"), Host: "h", Paused: c.oneIn(2)}
+			return fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{AgentId: oneOf(c, "", "a1"), Host: "h", Paused: c.oneIn(2)}
 		}
-		return NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: &AgentExclusion{AgentId: oneOf(c, "a1", "a2"), UntilMs: 1}}
+		return fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: &AgentExclusion{AgentId: oneOf(c, "a1", "a2"), UntilMs: 1}}
 	}
 	q := oneOf(c, &Quota{User: AnyUser}, &Quota{User: AnyUser}, &Quota{User: c.user()}, &Quota{Queue: oneOf(c, defaultQueue, "batch")})
 	q.Running, q.Cores, q.TotalCores, q.Paused = oneOf[uint32](c, 0, 1, 1, 2), oneOf(c, 0.0, 0, 2), oneOf(c, 0.0, 0, 3), c.oneIn(8)
 	if q.Queue == "" {
-		return NumberSetQuota, &fsmpb.SetQuota{Quota: q}
+		return fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q}
 	}
 	q.GuaranteedCores, q.Firm = oneOf(c, 0.0, 2, 2), c.oneIn(3)
 	change := &fsmpb.SetQuota{Quota: q, ClearGuaranteedCores: c.oneIn(2), ClearFirm: c.oneIn(4)}
@@ -127,7 +129,7 @@ func (c *workload) operate() (Number, proto.Message) {
 		q.StandIn, change.ClearStandIn = c.oneIn(2), c.oneIn(2)
 		*oneOf(c, &q.AllowedUsers, &change.AddUsers, &change.RemoveUsers) = []string{oneOf(c, "ann", "bob")}
 	}
-	return NumberSetQuota, change
+	return fsmpb.NumberSetQuota, change
 }
 
 // work draws a step in the life of a driver, which may be a run.
@@ -144,15 +146,15 @@ func (c *workload) work(v *View) (Number, proto.Message) {
 	}
 	switch c.pick("work", 21) {
 	case 16:
-		if c.set() >= NumberAddFile.Since() {
-			return NumberAddFile, addFile(oneOf(c, someHash, otherHash), oneOf(c, "ann", "bob"), 60)
+		if c.set() >= CommandSince(fsmpb.NumberAddFile) {
+			return fsmpb.NumberAddFile, addFile(oneOf(c, someHash, otherHash), oneOf(c, "ann", "bob"), 60)
 		}
 	case 17:
-		if c.set() >= NumberPruneFiles.Since() && c.oneIn(2) {
-			return NumberPruneFiles, &fsmpb.PruneFiles{User: c.user()}
+		if c.set() >= CommandSince(fsmpb.NumberPruneFiles) && c.oneIn(2) {
+			return fsmpb.NumberPruneFiles, &fsmpb.PruneFiles{User: c.user()}
 		}
-		if c.set() >= NumberAddFile.Since() {
-			return NumberUpdateFiles, oneOf(c, &fsmpb.UpdateFiles{Expire: filesToPB(v)}, &fsmpb.UpdateFiles{Prune: filesToPB(v)})
+		if c.set() >= CommandSince(fsmpb.NumberAddFile) {
+			return fsmpb.NumberUpdateFiles, oneOf(c, &fsmpb.UpdateFiles{Expire: filesToPB(v)}, &fsmpb.UpdateFiles{Prune: filesToPB(v)})
 		}
 	case 18, 19, 20:
 		d := c.submission()
@@ -160,30 +162,32 @@ func (c *workload) work(v *View) (Number, proto.Message) {
 			d.User, d.Name = old.User, old.Name
 		}
 		d.Replace = true
-		return NumberSubmitDriver, d
+		return fsmpb.NumberSubmitDriver, d
 	case 15: // this matters after a restore
 		if d := from(v.Active); c.set() >= commandset.AdoptedIdentitySince {
-			return NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: TaskID(d.ID, d.NextAttempt-1), FrameworkId: "f"}}}
+			return fsmpb.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: TaskID(d.ID, d.NextAttempt-1),
+				FrameworkId: "f"}}}
 		}
 	case 0, 1, 2, 3:
 		d := from(v.Waiting, v.Retrying)
-		return NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+		return fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 			DriverId: d.ID, Attempt: d.NextAttempt, TaskId: TaskID(d.ID, d.NextAttempt), AgentId: "a",
 		}}}
 	case 4, 5, 6, 7:
 		d := from(v.Active)
-		state := oneOf(c, TaskRunning, TaskFinished, TaskFinished, TaskFailed, TaskKilled, TaskDropped)
-		return NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: TaskID(d.ID, d.NextAttempt-1), State: int32(state)}}}
+		state := oneOf(c, fsmpb.TaskRunning, fsmpb.TaskFinished, fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskKilled, fsmpb.TaskDropped)
+		return fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: TaskID(d.ID, d.NextAttempt-1),
+			State: int32(state)}}}
 	case 8, 11, 12:
-		return NumberKillDriver, &fsmpb.KillDriver{DriverId: from(v.Waiting, v.Retrying, v.Active).ID}
+		return fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: from(v.Waiting, v.Retrying, v.Active).ID}
 	case 9:
-		return NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{from(v.Expiring).ID, from(v.Expiring).ID}}
+		return fsmpb.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{from(v.Expiring).ID, from(v.Expiring).ID}}
 	case 10:
 		d := c.submission()
 		d.Repeats, d.Once = from(v.Finished).ID, c.oneIn(2)
-		return NumberSubmitDriver, d
+		return fsmpb.NumberSubmitDriver, d
 	}
-	return NumberSubmitDriver, c.submission()
+	return fsmpb.NumberSubmitDriver, c.submission()
 }
 
 // schedule draws a command for a schedule. No regular time is requested twice, except by a repeated tick.
@@ -196,31 +200,31 @@ func (c *workload) schedule(v *View) (Number, proto.Message) {
 	revision := s.Revision + uint64(c.pick("wrong revision", 10)/9)
 	switch n := c.pick("schedule command", 30); {
 	case n < 2 || !found && !c.oneIn(8):
-		set := newSchedule(name, oneOf(c, Overlaps...))
+		set := newSchedule(name, oneOf(c, schedule.Overlaps...))
 		set.Cron, set.Keep, set.Driver = oneOf(c, set.Cron, "@every 1m"), oneOf[uint32](c, 1, 3), c.submission()
-		return NumberSetSchedule, &fsmpb.SetSchedule{Schedule: set, Revision: revision, AtMs: c.now}
+		return fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: set, Revision: revision, AtMs: c.now}
 	case n < 4 || s.Paused && c.oneIn(4):
-		return NumberPauseSchedule, &fsmpb.PauseSchedule{Name: name, Paused: !s.Paused && c.oneIn(2), AtMs: c.now}
+		return fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: name, Paused: !s.Paused && c.oneIn(2), AtMs: c.now}
 	case n < 5 && c.oneIn(2):
-		return NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: name, Revision: oneOf(c, 0, revision)}
+		return fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: name, Revision: oneOf(c, 0, revision)}
 	case n < 6:
-		return NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: c.user()}
+		return fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: c.user()}
 	case n < 7:
-		return NumberCancelBackfill, &fsmpb.CancelBackfill{Name: name}
+		return fsmpb.NumberCancelBackfill, &fsmpb.CancelBackfill{Name: name}
 	case n < 9 && len(s.uncertain()) > 0 && c.set() >= commandset.ScheduleRunsSince:
-		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(RunAgain), TimesMs: []int64{oneOf(c, s.uncertain()...)}}
+		return fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(fsmpb.RunAgain), TimesMs: []int64{oneOf(c, s.uncertain()...)}}
 	case n < 15 && c.set() >= commandset.ScheduleRunsSince:
 		first := int64(1+c.pick("first", 4)) * minuteMs
 		times := []int64{first, first + minuteMs, first + 2*minuteMs}
 		times = times[:1+c.pick("times", 3)]
-		return NumberRunSchedule, &fsmpb.RunSchedule{
-			Name: name, Kind: string(RunBackfill), TimesMs: times, IgnorePause: c.oneIn(5), Period: len(times) > 1,
+		return fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{
+			Name: name, Kind: string(fsmpb.RunBackfill), TimesMs: times, IgnorePause: c.oneIn(5), Period: len(times) > 1,
 		}
 	case n < 16:
 		first := int64(c.count) * 2
-		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{first, first + 1}[:1+c.pick("times", 2)]}
+		return fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{first, first + 1}[:1+c.pick("times", 2)]}
 	case n < 18 && len(c.ticks) > 0:
-		return NumberAdvanceSchedule, oneOf(c, c.ticks[max(len(c.ticks)-3, 0):]...)
+		return fsmpb.NumberAdvanceSchedule, oneOf(c, c.ticks[max(len(c.ticks)-3, 0):]...)
 	}
 	c.slot = max(c.slot, startMs) + 3*minuteMs
 	tick := &fsmpb.AdvanceSchedule{Name: name, Revision: revision, DueMs: s.NextMs, RunMs: s.NextMs, NextMs: c.slot}
@@ -232,5 +236,5 @@ func (c *workload) schedule(v *View) (Number, proto.Message) {
 		tick.UncertainMs, tick.RunMs = []int64{s.NextMs}, s.NextMs+minuteMs
 	}
 	c.ticks = append(c.ticks, tick)
-	return NumberAdvanceSchedule, tick
+	return fsmpb.NumberAdvanceSchedule, tick
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 )
 
 // An outcome is the short record that remains of a driver, or of an application in client mode, after its full record was deleted.
@@ -51,7 +51,7 @@ func (t *trees) outcome(id string) (*Driver, bool) {
 func (t *txn) keepOutcome(d *Driver) {
 	p := &fsmpb.Driver{
 		Seq: d.Seq, State: string(d.State), User: d.User, Reason: d.Reason, NextAttempt: d.NextAttempt,
-		SubmittedMs: d.SubmittedMs, FinishedMs: d.FinishedMs, NamedRun: d.NamedRun, Spec: specwire.ForOutcome(d.Spec),
+		SubmittedMs: d.SubmittedMs, FinishedMs: d.FinishedMs, NamedRun: d.NamedRun, Spec: specpb.ForOutcome(d.Spec),
 	}
 	if t.set >= commandset.SeparateQueuesSince {
 		p.Queue = cmp.Or(d.Queue, defaultQueue)
@@ -62,7 +62,7 @@ func (t *txn) keepOutcome(d *Driver) {
 	if t.keepsHistory() {
 		p.Name, p.MainClass = d.Name, d.MainClass
 		p.Labels = d.Labels
-		if labels, _ := specwire.Property(d.Spec, specwire.LabelsProperty); len(d.Labels) == 0 && len(bytes.TrimSpace(labels)) > 0 {
+		if labels, _ := specpb.Property(d.Spec, specpb.LabelsProperty); len(d.Labels) == 0 && len(bytes.TrimSpace(labels)) > 0 {
 			t.scalars.forgotten.LabelsMs = max(t.scalars.forgotten.LabelsMs, d.SubmittedMs)
 		}
 		p.Cores, p.MemMib = d.Cores, d.MemMiB
@@ -87,7 +87,7 @@ func (t *txn) outcomeOfAttempt(a *Attempt) *fsmpb.Attempt {
 	if a.Last != nil {
 		p.Last = &Status{State: a.Last.State}
 	}
-	failed := a.Last != nil && TaskState(a.Last.State) != TaskFinished
+	failed := a.Last != nil && TaskState(a.Last.State) != fsmpb.TaskFinished
 	if failed || t.keepsHistory() {
 		p.AgentId, p.AgentHost = a.AgentID, a.AgentHost
 		p.StartedMs = a.StartedMs

@@ -10,7 +10,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -33,7 +34,7 @@ func checkOutcomes(t fataler, v *View) {
 // fail submits a driver, and lets it fail.
 func (n *node) fail(change func(*fsmpb.SubmitDriver)) string {
 	id := n.submit(change)
-	n.status(n.launch(id), TaskFailed)
+	n.status(n.launch(id), fsmpb.TaskFailed)
 	return id
 }
 
@@ -84,7 +85,7 @@ func TestAFailureIsDeletedAtTheTimeThatItsOwnerHasChosen(t *testing.T) {
 	n := subscribed(t)
 	id := n.fail(func(c *fsmpb.SubmitDriver) { c.TimeLimits = &TimeLimits{KeepMs: 1000} })
 	n.now += 1000
-	n.ok(NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{id}})
+	n.ok(fsmpb.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{id}})
 	assert.Equal(t, "whether its record is kept", n.hasRecord(id), false)
 }
 
@@ -133,26 +134,26 @@ func heapBytes() int {
 
 func TestFailedRunsBeyondKeepStayWithTheirSchedule(t *testing.T) {
 	n := subscribed(t)
-	s := newSchedule("nightly", OverlapAllow)
+	s := newSchedule("nightly", schedule.OverlapAllow)
 	s.Keep = 1
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
 	n.advance("nightly")
 	run := func(kind RunKind, ms int64) string {
-		return n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", Kind: string(kind), TimesMs: []int64{ms}}).DriverId
+		return n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", Kind: string(kind), TimesMs: []int64{ms}}).DriverId
 	}
 	firstMs := n.now
 	var runs []string
 	for range 3 {
-		runs = append(runs, run(RunRegular, n.now))
-		n.status(n.launch(runs[len(runs)-1]), TaskFailed)
+		runs = append(runs, run(fsmpb.RunRegular, n.now))
+		n.status(n.launch(runs[len(runs)-1]), fsmpb.TaskFailed)
 		n.now += minuteMs
 	}
 	n.restart()
-	run(RunBackfill, firstMs)
+	run(fsmpb.RunBackfill, firstMs)
 	if n.driver(runs[0]).ResubmittedAs == "" {
 		t.Error("a backfill has repeated a failed run without marking it, so 'resubmit --failed' would run it again")
 	}
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "nightly"})
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "nightly"})
 	assert.Equal(t, "whether a later schedule of that name would get its resubmission", n.driver(runs[1]).scheduled(), false)
 	checkInvariants(t, n.s)
 }
@@ -168,7 +169,7 @@ func TestTheHistoryMergesRecordsAndOutcomes(t *testing.T) {
 			failures = append(failures, ids[i])
 		case 1:
 			ids = append(ids, n.wantRun(fmt.Sprint("run", i), 0, CodeOK))
-			n.status(n.launch(ids[i]), TaskFinished)
+			n.status(n.launch(ids[i]), fsmpb.TaskFinished)
 		default:
 			ids = append(ids, n.finish(1)...)
 		}
@@ -213,8 +214,8 @@ func TestAnOutcomeHasTheNameLabelsAgentAndCostButNoSpecification(t *testing.T) {
 	n.hostFor("app", "fw-"+task, false)
 	n.executor("app", "a") // 2 cores
 	n.now += 1000
-	n.status(task, TaskFinished)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app", Force: true})
+	n.status(task, fsmpb.TaskFinished)
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app", Force: true})
 	agent := n.driver(id).Current().AgentID
 	n.finish(1)
 	for _, when := range []string{"while its application is kept", "afterward"} {
@@ -242,11 +243,11 @@ func TestAnApplicationInClientModeLeavesAnOutcome(t *testing.T) {
 	c := hostedApp("shell")
 	c.Queue, c.RegisteredBy = "finance", "ann"
 	c.Summary = &fsmpb.AppSummary{Name: "report", Labels: "team:a"}
-	n.ok(NumberHostApp, c)
+	n.ok(fsmpb.NumberHostApp, c)
 	n.appEvent("shell", FrameworkSubscribe, "fw-shell")
 	n.executor("shell", "a") // 2 cores
 	n.now += 1000
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "shell", Reason: "done", Force: true})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "shell", Reason: "done", Force: true})
 	n.pushOutApps("later")
 	lastMs := n.now
 	n.makePrivate("ann")
@@ -287,11 +288,11 @@ func TestTheStateKnowsHowFarBackItsHistoryIsComplete(t *testing.T) {
 
 func TestItStaysKnownThatAnOutcomeLacksItsLabels(t *testing.T) {
 	n := newNode(t)
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
 	archive := n.archive()
 	want := Forgotten{LabelsMs: n.now}
 	n.fail(func(c *fsmpb.SubmitDriver) {
-		c.Spec = []byte("\x32\x20\x0a\x19" + specwire.LabelsProperty + "\x12\x03a:b")
+		c.Spec = []byte("\x32\x20\x0a\x19" + specpb.LabelsProperty + "\x12\x03a:b")
 	})
 	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
 	n.now += 8 * dayMs
@@ -305,7 +306,7 @@ func TestItStaysKnownThatAnOutcomeLacksItsLabels(t *testing.T) {
 func TestTheHistoryBeginsWithTheUpgrade(t *testing.T) {
 	n := newNode(t)
 	n.set = commandset.HistorySince - 1
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
 	n.policy(func(p *Policy) { p.RetainedDrivers, p.HistoryDays = 1, 90 })
 	assert.Equal(t, "the days in the policy", n.s.Policy().HistoryDays, 0)
 	failed := n.fail(func(c *fsmpb.SubmitDriver) { c.Name, c.Labels = "etl", []byte("a:b") })

@@ -74,18 +74,14 @@ func (s *State) pauseAfterGoingBack(now Present) {
 // the pause's id as its subject, so that it cannot end a later pause, which its sender has not reviewed.
 func (t *txn) changePause(e *ClusterEvent) *fsmpb.Result {
 	switch pause := t.scalars.pause; {
-	case e.What == JournalClusterPaused && t.set >= commandset.ClusterPauseSince:
+	case e.What == fsmpb.JournalClusterPaused && t.set >= commandset.ClusterPauseSince:
 		restored := t.scalars.hasFirmPause() && pause.Restored
 		t.scalars.pause = &Pause{Id: fmt.Sprint("operator-", t.scalars.index), NextSeq: t.scalars.nextSeq, Restored: restored}
-	case e.What != JournalClusterResumed:
+	case e.What != fsmpb.JournalClusterResumed:
 	case e.Subject == pause.GetId():
 		t.scalars.pause = nil
 	case t.scalars.hasFirmPause():
-		return refuse(CodeConflict, "%s", PausedAgainReason)
+		return refuse(CodeConflict, "%s", fsmpb.PausedAgainReason)
 	}
 	return nil
 }
-
-// PausedAgainReason says why a request to end an earlier pause is refused.
-const PausedAgainReason = "that is not the current pause: the cluster may have been restored or paused again, and stays paused; " +
-	"review it with 'ha-dispatcher cluster resume'"

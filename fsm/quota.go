@@ -143,7 +143,7 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	default:
 		t.records.quotas.Delete(key)
 	}
-	t.appendEvent(&ClusterEvent{What: JournalQuotaSet, Subject: key, User: q.ChangedBy, Message: q.Note, Change: quotaChange(old, q)})
+	t.appendEvent(&ClusterEvent{What: fsmpb.JournalQuotaSet, Subject: key, User: q.ChangedBy, Message: q.Note, Change: quotaChange(old, q)})
 	t.emit(Change{Kind: ChangeQuota, ID: key, Event: "set"})
 	t.startBacklogs()
 	return ok()

@@ -58,7 +58,7 @@ func editUsers(c *fsmpb.SetQuota) *fsmpb.Result {
 	removed := map[string]bool{}
 	for _, user := range c.RemoveUsers {
 		if !allows(q, user) { // a misspelled name must not look like a success
-			return refuse(CodeConflict, "%s has no user %q; check the spelling against 'ha-dispatcher user list'", queue, Clip(user, maxName))
+			return refuse(CodeConflict, "%s has no user %q; check the spelling against 'ha-dispatcher user list'", queue, fsmpb.Clip(user, maxName))
 		}
 		removed[user] = true
 	}
@@ -124,7 +124,7 @@ func (t *trees) checkAccess(queue, user string) *fsmpb.Result {
 	default:
 		return refuse(CodeForbidden,
 			"user %s may not use %s; use another queue, or ask an operator for access ('ha-dispatcher queue allow')",
-			Clip(user, maxName), account)
+			fsmpb.Clip(user, maxName), account)
 	}
 }
 

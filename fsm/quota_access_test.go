@@ -20,8 +20,8 @@ func usersOfETL(v *View) string { return strings.Join(v.Quota("etl", "").GetAllo
 
 func TestSingleUsersAreAddedAndRemoved(t *testing.T) {
 	n := subscribed(t)
-	wantCode(t, n.do(NumberSetQuota, editETL("ann", "")).Code, CodeConflict) // it would lock out everybody else
-	wantCode(t, n.do(NumberSetQuota, editETL("", "ann")).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberSetQuota, editETL("ann", "")).Code, CodeConflict) // it would lock out everybody else
+	wantCode(t, n.do(fsmpb.NumberSetQuota, editETL("", "ann")).Code, CodeConflict)
 	n.runAs("etl", "u-etl", "bob")
 	long := strings.Repeat("x", maxAllowedBytes)
 	for _, step := range []struct {
@@ -49,19 +49,19 @@ func TestSingleUsersAreAddedAndRemoved(t *testing.T) {
 		if err == nil {
 			assert.Equal(t, "the users in the preview", usersOfETL(preview), step.users)
 		}
-		wantCode(t, n.do(NumberSetQuota, editETL(step.add, step.remove)).Code, step.code)
+		wantCode(t, n.do(fsmpb.NumberSetQuota, editETL(step.add, step.remove)).Code, step.code)
 		assert.Equal(t, "the users", usersOfETL(n.s.View()), step.users)
 		assert.Equal(t, "the users in an earlier view", usersOfETL(before), earlier)
 	}
 	assert.Equal(t, "the Unix user", n.s.View().Quota("etl", "").TaskUser, "u-etl")
 	n.runAs("etl", "", "dan") // now nothing else keeps the queue from being opened
-	wantCode(t, n.do(NumberSetQuota, editETL("", "dan")).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberSetQuota, editETL("", "dan")).Code, CodeConflict)
 	for _, c := range []*fsmpb.SetQuota{
 		{Quota: &Quota{User: "ann"}}, {Quota: &Quota{Queue: "etl", AllowedUsers: []string{"bob"}}},
 		{Quota: &Quota{Queue: "etl"}, ClearAllowedUsers: true}, {},
 	} {
 		c.AddUsers = []string{"eve"}
-		wantCode(t, n.do(NumberSetQuota, c).Code, CodeMalformed)
+		wantCode(t, n.do(fsmpb.NumberSetQuota, c).Code, CodeMalformed)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestStandInsNeedARestrictedQueueAndLastUntilTheyAreTurnedOff(t *testing.T) 
 	n := subscribed(t)
 	set := func(c *fsmpb.SetQuota, want Code, standIn bool) {
 		t.Helper()
-		wantCode(t, n.do(NumberSetQuota, c).Code, want)
+		wantCode(t, n.do(fsmpb.NumberSetQuota, c).Code, want)
 		assert.Equal(t, "the option", restored(t, snapshot(t, n.s)).View().Quota("etl", "").GetStandIn(), standIn)
 	}
 	wantChange := func(want string) {
@@ -97,6 +97,6 @@ func TestAnEarlierCommandSetIgnoresStandInsAndSingleUsers(t *testing.T) {
 	before := n.s.View().Quota("etl", "")
 	c := editETL("eve", "bob")
 	c.Quota.StandIn = true
-	wantCode(t, n.do(NumberSetQuota, c).Code, CodeUnchanged)
+	wantCode(t, n.do(fsmpb.NumberSetQuota, c).Code, CodeUnchanged)
 	assert.Equal(t, "the quota is the same", proto.Equal(n.s.View().Quota("etl", ""), before), true)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -54,26 +55,26 @@ func (n *node) hostFor(id, framework string, fine bool) {
 	if fine {
 		c.App.Totals = nil
 	}
-	n.ok(NumberHostApp, c)
+	n.ok(fsmpb.NumberHostApp, c)
 	n.appEvent(id, FrameworkSubscribe, framework)
 }
 
 func (n *node) tryExecutor(app string, cores, mem int64) *fsmpb.LaunchResult {
-	return n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{
+	return n.ok(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{
 		Number: n.hostedAs(app).NextNumber, AgentId: "a", Cores: cores, MemMib: mem,
 	}}}).Launches[0]
 }
 
 func (n *node) tryLaunch(id string) Code {
-	return Code(n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}}).Launches[0].Code)
+	return Code(n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}}).Launches[0].Code)
 }
 
 func TestAnApplicationCountsForItsDriver(t *testing.T) {
 	n := subscribed(t)
-	s := newSchedule("nightly-2-etl", OverlapAllow)
+	s := newSchedule("nightly-2-etl", schedule.OverlapAllow)
 	s.Driver.Queue, s.Driver.User = "etl", "bob"
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-	task := n.launch(n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}}).DriverId)
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	task := n.launch(n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}}).DriverId)
 	n.hostFor("first", "fw-"+task, false)
 	n.hostFor("second", "fw-"+task+"-0001", true)
 	n.host("client")
@@ -85,8 +86,8 @@ func TestAnApplicationCountsForItsDriver(t *testing.T) {
 	n.wantUsage(Account{User: "bob"}, all)
 	n.wantUsage(ann, Usage{TotalCores: 2, TotalMemMiB: 1408})
 
-	n.status(task, TaskFinished)
-	n.execStatus("first", executor, TaskFailed)
+	n.status(task, fsmpb.TaskFinished)
+	n.execStatus("first", executor, fsmpb.TaskFailed)
 	n.wantUsage(etl, Usage{TotalCores: 2, TotalMemMiB: 896})
 	n.appEvent("second", FrameworkTearDown, "")
 	n.wantUsage(etl, Usage{})
@@ -97,11 +98,11 @@ func TestAnApplicationOfAnEarlierReleaseCountsFromItsNextHeartbeat(t *testing.T)
 	n.set = commandset.SharingSince - 1
 	n.hostFor("old", "fw-"+n.launch(n.submit(of("etl", "bob"))), false)
 	n.executor("old", "a")
-	n.ok(NumberKeepApp, &fsmpb.KeepApp{AppId: "old"})
+	n.ok(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "old"})
 	n.wantUsage(etl, Usage{1, 1, 1, 1024})
 	n.set = commandset.SharingSince
 	for range 2 {
-		n.ok(NumberKeepApp, &fsmpb.KeepApp{AppId: "old"})
+		n.ok(fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: "old"})
 		n.wantUsage(etl, Usage{1, 1, 3, 1024 + 1408})
 	}
 }
@@ -168,8 +169,9 @@ func TestTheDefaultAppliesToUsersWithoutThatLimit(t *testing.T) {
 
 func TestChangesOfAQuotaKeepTheOtherFields(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Paused: true, Note: "why"}, Keep: &fsmpb.QuotaFields{Running: true}})
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 5}, Keep: &fsmpb.QuotaFields{Paused: true}})
+	n.ok(fsmpb.NumberSetQuota,
+		&fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Paused: true, Note: "why"}, Keep: &fsmpb.QuotaFields{Running: true}})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 5}, Keep: &fsmpb.QuotaFields{Paused: true}})
 	q := n.s.View().QuotaOf(etl)
 	assert.Equal(t, "Paused", q.Paused, true)
 	assert.Equal(t, "Note", q.Note, "why")

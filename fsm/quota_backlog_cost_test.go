@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -33,14 +34,14 @@ func newFullQueue(t testing.TB, users int, queue *Quota, schedules bool) *fullQu
 	c.quota(&Quota{User: AnyUser, Running: 2})
 	c.quota(queue)
 	for i := range 4 * users {
-		c.ok(NumberSubmitDriver, c.submission(i))
+		c.ok(fsmpb.NumberSubmitDriver, c.submission(i))
 	}
 	c.fill("other", "")
 	for i := 0; schedules && i < users; i++ {
-		s := newSchedule(fmt.Sprint("owner", i), OverlapAllow)
+		s := newSchedule(fmt.Sprint("owner", i), schedule.OverlapAllow)
 		s.Driver.Queue, s.Driver.User = "other", s.Name
-		c.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-		c.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}})
+		c.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		c.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}})
 	}
 	return c
 }
@@ -52,11 +53,11 @@ func (c *fullQueue) submission(turn int) *fsmpb.SubmitDriver {
 
 func (c *fullQueue) accepted() string {
 	c.turn++
-	return c.ok(NumberSubmitDriver, c.submission(c.turn)).DriverId
+	return c.ok(fsmpb.NumberSubmitDriver, c.submission(c.turn)).DriverId
 }
 
 func (c *fullQueue) refused() {
-	wantCode(c.t, c.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "other", Cores: 1}).Code, CodeQueueFull)
+	wantCode(c.t, c.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "other", Cores: 1}).Code, CodeQueueFull)
 }
 
 // fullQueueMixes has sequences of entries that leave the queue as full as it was.
@@ -66,7 +67,7 @@ var fullQueueMixes = map[string]func(*fullQueue){
 	"submit, launch, submit, end, kill, refuse": func(c *fullQueue) {
 		task := c.launch(c.accepted())
 		other := c.accepted()
-		c.status(task, TaskFinished)
+		c.status(task, fsmpb.TaskFinished)
 		c.kill(other)
 		c.refused()
 	},

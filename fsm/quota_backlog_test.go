@@ -11,8 +11,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // checkGroups checks that the groups and the allowances each hold every queued driver once.
@@ -52,7 +53,8 @@ func checkGroups(t fataler, v *View) {
 // fill submits drivers until one is refused. It returns how many were accepted, and the refusal.
 func (n *node) fill(queue, user string) (accepted int, refusal string) {
 	for ; ; accepted++ {
-		if r := n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue, User: user, Cores: 1, MemMib: 1024}); r.DriverId == "" {
+		if r := n.do(fsmpb.NumberSubmitDriver,
+			&fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue, User: user, Cores: 1, MemMib: 1024}); r.DriverId == "" {
 			wantCode(n.t, r.Code, CodeQueueFull)
 			return accepted, r.Message
 		}
@@ -114,10 +116,10 @@ func TestABlockedScheduleOfAGuaranteedQueueWaitsOnlyForThatQueue(t *testing.T) {
 	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
 	n.quota(&Quota{Queue: "etl", GuaranteedCores: 2})
 	n.fill("", "ann")
-	s := newSchedule("nightly", OverlapAllow)
+	s := newSchedule("nightly", schedule.OverlapAllow)
 	s.Driver.Queue = "etl"
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{startMs, startMs + 1, startMs + 2}})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{startMs, startMs + 1, startMs + 2}})
 	assert.Equal(t, "the runs at first", len(n.schedule("nightly").Runs), 1)
 	n.launch(n.schedule("nightly").Runs[0])
 	assert.Equal(t, "the runs after a launch", len(n.schedule("nightly").Runs), 2)
@@ -128,7 +130,7 @@ func TestAnotherQueuesLaunchedDriversDoNotLockOutAGuaranteedQueue(t *testing.T) 
 	n.policy(func(p *Policy) { p.MaxDrivers, p.MaxDriversCountsLaunched = 1, true })
 	n.quota(&Quota{Queue: "etl", GuaranteedCores: 2})
 	submit := func(queue string) *fsmpb.Result {
-		return n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue})
+		return n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue})
 	}
 	n.launch(n.submit(nil))
 	assert.Equal(t, "the refusal in another queue", submit("ml").Message, queueFull)
@@ -140,10 +142,10 @@ func TestAnotherQueuesLaunchedDriversDoNotLockOutAGuaranteedQueue(t *testing.T) 
 	assert.Equal(t, "the refusal in etl", submit("etl").Message,
 		queueFull+" in queue 'etl', which has all the waiting drivers that spark.mesos.maxDrivers allows")
 
-	s := newSchedule("nightly", OverlapAllow)
+	s := newSchedule("nightly", schedule.OverlapAllow)
 	s.Driver.Queue = "etl"
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{startMs}})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{startMs}})
 	assert.Equal(t, "the runs at first", len(n.schedule("nightly").Runs), 0)
 	n.launch(own.DriverId)
 	assert.Equal(t, "the runs after the queue's own driver has been launched", len(n.schedule("nightly").Runs), 1)
@@ -172,10 +174,10 @@ func TestAWeightIsKeptUntilItIsCleared(t *testing.T) {
 	n.quota(&Quota{Queue: "etl", Weight: 3})
 	n.quota(&Quota{Queue: "etl", Running: 2})
 	assert.Equal(t, "the weight after another change", weight(), 3)
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearWeight: true})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearWeight: true})
 	assert.Equal(t, "whether a quota is left", n.s.HasQuotas(), false)
 	for _, q := range []*Quota{{Queue: "etl", Weight: -1}, {User: "ann", Weight: 1}} {
-		wantCode(t, n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code, CodeMalformed)
+		wantCode(t, n.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code, CodeMalformed)
 	}
 }
 
@@ -195,10 +197,10 @@ func TestABlockedScheduleHoldsUpNoOther(t *testing.T) {
 	n.quota(&Quota{User: "ann", Paused: true})
 	shared := n.submit(nil)
 	for i, user := range []string{"ann", "bob", "eve"} {
-		s := newSchedule(user, OverlapAllow)
+		s := newSchedule(user, schedule.OverlapAllow)
 		s.Driver.User = user
-		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-		n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: user, TimesMs: []int64{startMs + int64(i), startMs + 10 + int64(i)}})
+		n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: user, TimesMs: []int64{startMs + int64(i), startMs + 10 + int64(i)}})
 	}
 	n.launch(shared)
 	n.launch(n.schedule("bob").Runs[0])
@@ -327,7 +329,7 @@ func followBacklog(t *testing.T, users int) {
 	user := func() string { return fmt.Sprint("user", random.IntN(users)) }
 	var live []string
 	refusals := 0
-	for range slow.Sample(1500, 4000) {
+	for range testutil.Sample(1500, 4000) {
 		switch step := random.IntN(40); {
 		case step == 0:
 			q := &Quota{User: oneOf("", "", "", user(), user(), AnyUser), Paused: random.IntN(6) == 0}
@@ -350,7 +352,7 @@ func followBacklog(t *testing.T, users int) {
 				Cores: 0.7 * float64(random.IntN(4)), MemMib: 700 * random.Int64N(3), ExecutorCores: float64(random.IntN(2)),
 			}
 			want := countedAdmission(n.s.View())(groupOf(c))
-			r := n.do(NumberSubmitDriver, c)
+			r := n.do(fsmpb.NumberSubmitDriver, c)
 			if r.Message != want {
 				t.Fatalf("entry %d: %v, want the message %q", n.index, r, want)
 			}
@@ -363,7 +365,7 @@ func followBacklog(t *testing.T, users int) {
 			i := random.IntN(len(live))
 			switch id := live[i]; {
 			case n.driver(id).State != DriverQueued:
-				n.status(id, TaskFinished)
+				n.status(id, fsmpb.TaskFinished)
 			case step < 30:
 				n.tryLaunch(id)
 				continue

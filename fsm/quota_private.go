@@ -69,7 +69,7 @@ func (r *reader) seesEvent(e *ClusterEvent) bool {
 		return r.sees(e.Job.GetQueue(), e.Job.GetUser()) && r.sees(e.FormerQueue, e.Job.GetUser())
 	}
 	_, concernsJob := journalSubjects[e.What]
-	return !concernsJob || (e.What == JournalFrameworkYielded && e.Subject == "") // the dispatcher's own framework
+	return !concernsJob || (e.What == fsmpb.JournalFrameworkYielded && e.Subject == "") // the dispatcher's own framework
 }
 
 // job is a record that can be private.
@@ -115,14 +115,15 @@ func (v *View) hidesApp(id string) bool {
 
 // journalSubjects has the kinds of journal entry whose subject is a job, with the kind of that job.
 var journalSubjects = map[string]ChangeKind{
-	JournalDriverKilled: ChangeDriver,
+	fsmpb.JournalDriverKilled: ChangeDriver,
 
-	JournalAppStopped: ChangeApp, JournalHostExcluded: ChangeApp, JournalHostAdmitted: ChangeApp, JournalPreempted: ChangeApp,
-	JournalFrameworkYielded: ChangeApp, // unless the dispatcher's own framework has yielded
+	fsmpb.JournalAppStopped: ChangeApp, fsmpb.JournalHostExcluded: ChangeApp, fsmpb.JournalHostAdmitted: ChangeApp,
+	fsmpb.JournalPreempted:        ChangeApp,
+	fsmpb.JournalFrameworkYielded: ChangeApp, // unless the dispatcher's own framework has yielded
 
-	JournalScheduleSet: ChangeSchedule, JournalSchedulePaused: ChangeSchedule, JournalScheduleResumed: ChangeSchedule,
-	JournalScheduleDeleted: ChangeSchedule, JournalScheduleGiven: ChangeSchedule, JournalBackfillCancelled: ChangeSchedule,
-	JournalRunsMissed: ChangeSchedule,
+	fsmpb.JournalScheduleSet: ChangeSchedule, fsmpb.JournalSchedulePaused: ChangeSchedule, fsmpb.JournalScheduleResumed: ChangeSchedule,
+	fsmpb.JournalScheduleDeleted: ChangeSchedule, fsmpb.JournalScheduleGiven: ChangeSchedule, fsmpb.JournalBackfillCancelled: ChangeSchedule,
+	fsmpb.JournalRunsMissed: ChangeSchedule,
 }
 
 // findJob returns the driver, application or schedule with this id, or nil.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -19,24 +20,24 @@ func inFinance(c *fsmpb.SubmitDriver) { c.Queue, c.User = "finance", "ann" }
 // makePrivate makes the queue finance private.
 func (n *node) makePrivate(users ...string) {
 	n.t.Helper()
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "finance", Private: true, AllowedUsers: users}})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "finance", Private: true, AllowedUsers: users}})
 }
 
 // scheduleIn sets a schedule of ann in a queue.
 func (n *node) scheduleIn(queue, name string) {
 	n.t.Helper()
-	c := &fsmpb.SetSchedule{Schedule: newSchedule(name, OverlapAllow)}
+	c := &fsmpb.SetSchedule{Schedule: newSchedule(name, schedule.OverlapAllow)}
 	c.Schedule.Driver.Queue, c.Schedule.Driver.User = queue, "ann"
 	if old, found := n.s.View().Schedule(name); found {
 		c.Revision = old.Revision
 	}
-	n.ok(NumberSetSchedule, c)
+	n.ok(fsmpb.NumberSetSchedule, c)
 }
 
 // subjectsSeenBy returns the journal entries about jobs that a user sees, latest first.
 func (n *node) subjectsSeenBy(user string) (entries []string) {
 	for e := range n.s.View().SeenBy(user, RoleSubmit).Journal {
-		if e.What != JournalMesosConnected && e.What != JournalQuotaSet { // these come from the setup
+		if e.What != fsmpb.JournalMesosConnected && e.What != fsmpb.JournalQuotaSet { // these come from the setup
 			entries = append(entries, e.What+" "+e.Subject)
 		}
 	}
@@ -55,12 +56,12 @@ func TestEveryWayToAJobHidesAPrivateOne(t *testing.T) {
 	n.kill(n.submit(inFinance))
 	running := n.submit(inFinance)
 	n.launch(running)
-	n.status(n.launch(n.submit(func(c *fsmpb.SubmitDriver) { inFinance(c); c.Supervise = true })), TaskFailed)
+	n.status(n.launch(n.submit(func(c *fsmpb.SubmitDriver) { inFinance(c); c.Supervise = true })), fsmpb.TaskFailed)
 	n.submit(func(c *fsmpb.SubmitDriver) { inFinance(c); c.TimeLimits = &fsmpb.TimeLimits{QueueMs: minuteMs} })
 	n.scheduleIn("finance", "nightly")
 	app := hostedApp("app")
 	app.Queue, app.RegisteredBy = "finance", "ann"
-	n.ok(NumberHostApp, app)
+	n.ok(fsmpb.NumberHostApp, app)
 	n.appEvent("app", FrameworkSubscribe, "fw-app")
 	executor := n.executor("app", "agent")
 	(&txn{State: n.s}).keepAppOutcome(&App{ID: "gone", FailoverTimeoutMs: 1, Owner: n.hostedAs("app").Owner})
@@ -140,13 +141,13 @@ func TestTheChangesOfAPrivateJobAreHidden(t *testing.T) {
 	first := n.s.View().NextChange()
 	n.kill(n.submit(inFinance))
 	n.scheduleIn("finance", "nightly")
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "nightly"})
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "nightly"})
 	app := hostedApp("app")
 	app.Queue, app.RegisteredBy = "finance", "ann"
-	n.ok(NumberHostApp, app)
+	n.ok(fsmpb.NumberHostApp, app)
 	n.appEvent("app", FrameworkSubscribe, "fw-app")
 	n.executor("app", "agent")
-	n.ok(NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: JournalAppStopped, Subject: "app"}})
+	n.ok(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: fsmpb.JournalAppStopped, Subject: "app"}})
 	open := n.submit(nil)
 
 	changes, _, _ := n.s.Feed().Since(first, 100)
@@ -163,7 +164,7 @@ func TestAJournalEntryStaysPrivateWhateverBecomesOfItsJob(t *testing.T) {
 	n := subscribed(t)
 	n.makePrivate("ann")
 	n.scheduleIn("finance", "deleted")
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "deleted"})
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "deleted"})
 	n.scheduleIn("", "deleted")
 	n.scheduleIn("finance", "moved")
 	n.scheduleIn("", "moved")
@@ -217,7 +218,7 @@ func TestAQueueStaysSeparateUntilThatIsTurnedOff(t *testing.T) {
 
 	open := func(c *fsmpb.SetQuota) *fsmpb.Result {
 		c.Quota, c.ClearAllowedUsers = &Quota{Queue: "finance"}, true
-		return n.do(NumberSetQuota, c)
+		return n.do(fsmpb.NumberSetQuota, c)
 	}
 	assert.Contains(t, open(&fsmpb.SetQuota{ClearTaskUser: true}).Message, "--private=false")
 	assert.Contains(t, open(&fsmpb.SetQuota{ClearPrivate: true}).Message, "--task-user none")
@@ -260,7 +261,7 @@ func TestTheLogDecidesWhetherAnIDMayHaveTheApplicationsName(t *testing.T) {
 	register := func(id string) uint32 {
 		c := hostedApp(id)
 		c.Queue, c.RegisteredBy = "finance", "ann"
-		return n.do(NumberHostApp, c).Code
+		return n.do(fsmpb.NumberHostApp, c).Code
 	}
 	wantCode(t, register("earlier"+random), CodeOK)
 	n.makePrivate("ann")

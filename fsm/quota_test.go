@@ -10,12 +10,13 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) quota(q *Quota) Code {
 	n.t.Helper()
-	return Code(n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code)
+	return Code(n.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code)
 }
 
 func TestQuotasAreSetAndDeleted(t *testing.T) {
@@ -70,13 +71,14 @@ func TestOlderChangesKeepTheGuaranteeAndTheAllowedUsers(t *testing.T) {
 		users = append(users, fmt.Sprintf("user%04d", i))
 	}
 	n.quota(&Quota{Queue: "etl", GuaranteedCores: 4, GuaranteedMemMib: 512, AllowedUsers: append(users, users[0])})
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 1}, Keep: &fsmpb.QuotaFields{Paused: true}})
+	n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 1}, Keep: &fsmpb.QuotaFields{Paused: true}})
 	n.quota(&Quota{Queue: "etl"})
 	q := restored(t, snapshot(t, n.s)).View().Quota("etl", "")
 	assert.Equal(t, "GuaranteedCores", q.GetGuaranteedCores(), 4)
 	assert.Equal(t, "GuaranteedMemMib", q.GetGuaranteedMemMib(), 512)
 	assert.Elements(t, "AllowedUsers", q.GetAllowedUsers(), users)
-	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearGuaranteedCores: true, ClearGuaranteedMemMib: true, ClearAllowedUsers: true})
+	n.ok(fsmpb.NumberSetQuota,
+		&fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearGuaranteedCores: true, ClearGuaranteedMemMib: true, ClearAllowedUsers: true})
 	assert.Equal(t, "HasQuotas", n.s.HasQuotas(), false)
 }
 
@@ -88,20 +90,21 @@ func TestInvalidQueueSettingsAreRefused(t *testing.T) {
 		{Queue: "etl", AllowedUsers: []string{""}}, {Queue: "etl", AllowedUsers: []string{AnyUser}},
 		{Queue: "etl", AllowedUsers: []string{strings.Repeat("x", maxAllowedBytes), "y"}},
 	} {
-		wantCode(t, n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code, CodeMalformed)
+		wantCode(t, n.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code, CodeMalformed)
 	}
 }
 
 func (n *node) hostIn(queue, id, framework string) uint32 {
 	c := hostedApp(id)
 	c.Queue, c.App.FrameworkId = queue, framework
-	return n.do(NumberHostApp, c).Code
+	return n.do(fsmpb.NumberHostApp, c).Code
 }
 
 func TestEarlierEntriesIgnoreQueueSettings(t *testing.T) {
 	n := subscribed(t)
 	n.set = commandset.QueueAccessSince - 1
-	n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", GuaranteedCores: 1, GuaranteedMemMib: 1, AllowedUsers: []string{"bob"}}})
+	n.do(fsmpb.NumberSetQuota,
+		&fsmpb.SetQuota{Quota: &Quota{Queue: "etl", GuaranteedCores: 1, GuaranteedMemMib: 1, AllowedUsers: []string{"bob"}}})
 	assert.Equal(t, "HasQuotas", n.s.HasQuotas(), false)
 	n.hostIn("etl", "a", "")
 	assert.Elements(t, "accounts", n.hostedAs("a").Accounts(), []Account{ann})
@@ -115,19 +118,19 @@ func TestARestrictedQueueRefusesOtherUsers(t *testing.T) {
 	for user, want := range map[string]Code{"": CodeForbidden, "ann": CodeForbidden, "bob": CodeOK} {
 		for _, c := range []*fsmpb.SubmitDriver{{}, {Repeats: old}, {Replace: true}} {
 			c.IdPrefix, c.Name, c.User, c.Cores, c.MemMib = "d-", "job", user, 1, 1024
-			wantCode(t, n.do(NumberSubmitDriver, c).Code, want)
+			wantCode(t, n.do(fsmpb.NumberSubmitDriver, c).Code, want)
 		}
-		s := newSchedule("of"+user, OverlapAllow)
+		s := newSchedule("of"+user, schedule.OverlapAllow)
 		s.Driver.Queue, s.Driver.User = "", user
-		wantCode(t, n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s}).Code, want)
+		wantCode(t, n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s}).Code, want)
 	}
-	wantCode(t, n.do(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "ofbob", Owner: "ann"}).Code, CodeForbidden)
+	wantCode(t, n.do(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "ofbob", Owner: "ann"}).Code, CodeForbidden)
 	wantCode(t, n.hostIn("default", "new", ""), CodeForbidden)
 	wantCode(t, n.hostIn("", "new", ""), CodeOK)
 
 	// What was accepted continues, and a driver's application stays in its driver's queue.
 	wantCode(t, n.hostIn("default", "running", ""), CodeUnchanged)
-	n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: old, TaskId: old, FrameworkId: "fw-" + old}}})
+	n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: old, TaskId: old, FrameworkId: "fw-" + old}}})
 	wantCode(t, n.hostIn("etl", "of-driver", "fw-"+old), CodeOK)
 	assert.Equal(t, "queue", n.hostedAs("of-driver").Owner.Queue, "default")
 }
@@ -136,14 +139,15 @@ func TestAScheduleThatIsLockedOutStartsAndKillsNothing(t *testing.T) {
 	n := subscribed(t)
 	advance := func(runMs, nextMs int64) string {
 		s := n.schedule("s")
-		return n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: s.Revision, DueMs: s.NextMs, RunMs: runMs, NextMs: nextMs}).DriverId
+		return n.ok(fsmpb.NumberAdvanceSchedule,
+			&fsmpb.AdvanceSchedule{Name: "s", Revision: s.Revision, DueMs: s.NextMs, RunMs: runMs, NextMs: nextMs}).DriverId
 	}
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule("s", OverlapReplace)})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule("s", schedule.OverlapReplace)})
 	run := advance(startMs, startMs+1000)
-	backfill := &fsmpb.RunSchedule{Name: "s", Kind: string(RunBackfill), TimesMs: []int64{1000, 2000}}
-	n.ok(NumberRunSchedule, backfill)
+	backfill := &fsmpb.RunSchedule{Name: "s", Kind: string(fsmpb.RunBackfill), TimesMs: []int64{1000, 2000}}
+	n.ok(fsmpb.NumberRunSchedule, backfill)
 	n.quota(&Quota{Queue: "default", AllowedUsers: []string{"eve"}})
-	wantCode(t, n.do(NumberRunSchedule, backfill).Code, CodeForbidden)
+	wantCode(t, n.do(fsmpb.NumberRunSchedule, backfill).Code, CodeForbidden)
 	advance(startMs+1000, startMs+2000)
 	wantState(t, n.driver(run), DriverQueued)
 	n.kill(run)
@@ -201,7 +205,7 @@ func TestAChangeOfAQuotaKeepsExactlyTheNamedLimits(t *testing.T) {
 	} {
 		n := newNode(t)
 		n.quota(&Quota{Queue: "etl", Running: 1, Cores: 2, TotalCores: 3, TotalMemMib: 4, Paused: true, Note: "note"})
-		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 9, Cores: 9, TotalCores: 9, TotalMemMib: 9}, Keep: keep})
+		n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 9, Cores: 9, TotalCores: 9, TotalMemMib: 9}, Keep: keep})
 		q := n.s.View().Quota("etl", "")
 		assert.Equal(t, "the quota", fmt.Sprintf("%d %g %g %d %t %s", q.Running, q.Cores, q.TotalCores, q.TotalMemMib, q.Paused, q.Note), want)
 	}
@@ -230,18 +234,18 @@ func TestAnUpgradeAppliesTheDefaultLimitsToTheBacklog(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
 		n := newNode(t)
 		n.set = commandset.DefaultLimitsSince - 1
-		n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
+		n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050"})
 		n.policy(func(p *Policy) { p.MaxDrivers = 2 })
 		n.quota(&Quota{User: AnyUser, Running: 1})
 		n.quota(&Quota{User: "ann", TotalCores: 100})
 		n.submit(of("", "ann"))
 		n.submit(of("", "ann"))
-		wantCode(t, n.do(NumberSubmitDriver, ofBob).Code, CodeQueueFull)
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, ofBob).Code, CodeQueueFull)
 		if restarted {
 			n.restart()
 		}
 		n.set = commandset.DefaultLimitsSince
-		wantCode(t, n.do(NumberSubmitDriver, ofBob).Code, CodeOK) // a limit now holds back one of ann's
+		wantCode(t, n.do(fsmpb.NumberSubmitDriver, ofBob).Code, CodeOK) // a limit now holds back one of ann's
 	}
 }
 

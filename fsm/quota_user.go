@@ -40,7 +40,7 @@ func (t *trees) checkAuthors(queue string, users ...string) *fsmpb.Result {
 		if q.GetTaskUser() != "" && !allows(q, user) {
 			return refuse(CodeForbidden, "%s has its own Unix user, so it runs no job of %s, who may not use it; "+
 				"have an allowed user submit the job, or ask an operator for access ('ha-dispatcher queue allow')",
-				account, cmp.Or(Clip(user, maxName), "a client without credentials"))
+				account, cmp.Or(fsmpb.Clip(user, maxName), "a client without credentials"))
 		}
 	}
 	return nil

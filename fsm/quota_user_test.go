@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // runAs gives a queue a Unix user, or removes it, and allows these users.
 func (n *node) runAs(queue, taskUser string, users ...string) uint32 {
 	q := &Quota{Queue: queue, TaskUser: taskUser, AllowedUsers: users}
-	return n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearTaskUser: true}).Code
+	return n.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearTaskUser: true}).Code
 }
 
 func (n *node) submitAs(user, queue string) string {
@@ -20,7 +21,7 @@ func (n *node) submitAs(user, queue string) string {
 // launchAs proposes the first launch of a driver with a task for this Unix user.
 func (n *node) launchAs(id, taskUser string) uint32 {
 	l := &fsmpb.Launch{DriverId: id, TaskId: id, FrameworkId: "fw-" + id, TaskUser: taskUser}
-	return n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}}).Launches[0].Code
+	return n.ok(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}}).Launches[0].Code
 }
 
 // hostNaming registers an application of ann that names a Unix user.
@@ -28,7 +29,7 @@ func (n *node) hostNaming(unixUser, queue, id, framework string) uint32 {
 	c := hostedApp(id)
 	c.Queue, c.App.FrameworkId = queue, framework
 	c.App.User, c.NamesUser = unixUser, true
-	return n.do(NumberHostApp, c).Code
+	return n.do(fsmpb.NumberHostApp, c).Code
 }
 
 func TestOnlyTheDriversOfAllowedUsersAreLaunchedAsTheUserOfTheirQueue(t *testing.T) {
@@ -82,7 +83,7 @@ func TestAQueueGetsNoUnixUserThatOtherJobsStillRunAs(t *testing.T) {
 	n := subscribed(t)
 	wantCode(t, n.hostNaming("u-etl", "etl", "early", ""), CodeOK)
 	wantCode(t, n.runAs("etl", "u-etl", "bob"), CodeConflict)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "early", Force: true})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "early", Force: true})
 	wantCode(t, n.runAs("etl", "u-etl", "ann"), CodeOK)
 
 	driver := n.submitAs("ann", "etl")
@@ -90,9 +91,9 @@ func TestAQueueGetsNoUnixUserThatOtherJobsStillRunAs(t *testing.T) {
 	wantCode(t, n.hostIn("etl", "client", ""), CodeOK)
 	wantCode(t, n.runAs("etl", "u-etl", "ann", "bob"), CodeOK) // its own jobs don't count
 	wantCode(t, n.runAs("etl", "", "ann"), CodeOK)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "client", Force: true})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "client", Force: true})
 	wantCode(t, n.runAs("ml", "u-etl", "eve"), CodeConflict)
-	n.status(driver, TaskFinished)
+	n.status(driver, fsmpb.TaskFinished)
 	wantCode(t, n.runAs("ml", "u-etl", "eve"), CodeOK)
 }
 
@@ -113,23 +114,23 @@ func TestAResubmissionNeitherGainsNorLosesAUnixUser(t *testing.T) {
 		{member, "ann", "default", CodeConflict},
 	} {
 		again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: c.repeats, User: c.user, Queue: c.queue}
-		assert.Equal(t, c.repeats+" resubmitted by "+c.user, Code(n.do(NumberSubmitDriver, again).Code), c.want)
+		assert.Equal(t, c.repeats+" resubmitted by "+c.user, Code(n.do(fsmpb.NumberSubmitDriver, again).Code), c.want)
 	}
 }
 
 func TestAnOutsiderCannotChooseWhatAScheduleRunsAsTheUserOfAQueue(t *testing.T) {
 	n := subscribed(t)
 	set := func(name, queue, user string) uint32 {
-		c := &fsmpb.SetSchedule{Schedule: newSchedule(name, OverlapAllow)}
+		c := &fsmpb.SetSchedule{Schedule: newSchedule(name, schedule.OverlapAllow)}
 		c.Schedule.Driver.Queue, c.Schedule.Driver.User = queue, user
 		c.Schedule.User, c.Schedule.Driver.Spec = user, []byte("the code of "+user)
 		if old, found := n.s.View().Schedule(name); found {
 			c.Revision = old.Revision
 		}
-		return n.do(NumberSetSchedule, c).Code
+		return n.do(fsmpb.NumberSetSchedule, c).Code
 	}
 	give := func(name, owner, user string) uint32 {
-		return n.do(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: user}).Code
+		return n.do(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: user}).Code
 	}
 	set("of-eve", "etl", "eve")
 	set("elsewhere", "default", "eve")
@@ -148,7 +149,7 @@ func TestAnAttemptThatIsAdoptedAfterARestoreHasTheUnixUserOfItsQueue(t *testing.
 	n.runAs("etl", "u-etl", "ann")
 	id := n.submitAs("ann", "etl")
 	n.restore(snapshot(t, n.s))
-	n.status(id, TaskRunning)
+	n.status(id, fsmpb.TaskRunning)
 	assert.Equal(t, "TaskUser", n.driver(id).Current().TaskUser, "u-etl")
 }
 
@@ -158,7 +159,7 @@ func TestAnImportedDriverDoesNotGetTheUnixUserOfItsQueue(t *testing.T) {
 	for id, state := range map[string]DriverState{"queued": DriverQueued, "running": DriverRunning} {
 		c := importOf(id, state, 0)
 		c.Driver.Queue = "etl"
-		n.ok(NumberImportDriver, c)
+		n.ok(fsmpb.NumberImportDriver, c)
 	}
 	n.framework(FrameworkSubscribe, "fw")
 	wantCode(t, n.launchAs("queued", "u-etl"), CodeForbidden)
@@ -167,12 +168,12 @@ func TestAnImportedDriverDoesNotGetTheUnixUserOfItsQueue(t *testing.T) {
 	a, _ := n.s.App("a")
 	assert.Equal(t, "the Unix user of its application", a.Owner.TaskUser, "")
 	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: "running", User: "ann", Queue: "etl"}
-	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeForbidden)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, again).Code, CodeForbidden)
 }
 
 func TestAResubmissionDoesNotLeaveAPrivateQueue(t *testing.T) {
 	n := subscribed(t)
 	n.makePrivate("ann")
 	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: n.submit(inFinance), User: "ann"}
-	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, again).Code, CodeConflict)
 }

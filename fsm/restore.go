@@ -10,13 +10,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // A restore from an archive, a move to a new cluster and a recovery all continue from a state that may be out of date.
 // Mesos and the clients have not gone back with it: tasks may be running that the state has never heard of, and numbers
-// may have been used that it considers free. Two functions deal with that. goBack runs once, before the old state is
-// replicated. continueFrom runs on every node, when the state from an archive replaces the current one. The leader
+// may have been used that it considers free. Three functions deal with that. goBack runs once, before the old state is
+// replicated. continueFrom runs on every node, when the state from an archive replaces the current one. If the archive is
+// an earlier state of the same cluster, keepFrom also carries over what must not be undone; see restore_keep.go. The leader
 // later resolves what goBack has marked as uncertain, once Mesos has reported its tasks: see applyConfirmLaunches and
 // settleRestore.
 
@@ -67,7 +68,7 @@ func (s *State) Recover(now time.Time) {
 	s.goBack(Present{Time: now}, s.View())
 	s.markHistoryIncomplete(now)
 	t := &txn{State: s, timeMs: s.scalars.timeMs, clockMs: s.scalars.clockMs, set: s.scalars.set}
-	t.recordEvent(&ClusterEvent{What: JournalSnapshotRestored, Message: "the state of one node, after the loss of the majority"})
+	t.recordEvent(&ClusterEvent{What: fsmpb.JournalSnapshotRestored, Message: "the state of one node, after the loss of the majority"})
 }
 
 // markHistoryIncomplete records that jobs from before now may have left no outcome, because they came after this state. now may be zero.
@@ -248,12 +249,12 @@ func (s *State) markSchedulesRestored(now Present) {
 		}
 		next.setUncertain(latestTimes(old.uncertain(), pending...))
 		next.Waiting = nil
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
+		t.updateOutcomes(&next, func(r *schedule.Record) {
 			for _, ms := range pending {
-				r.MarkUncertain(ms, scheduleoutcome.Rule{})
+				r.MarkUncertain(ms, schedule.Rule{})
 				old.Backfill.recordRule(r, ms)
 			}
-			r.SplitPause(max(lastChangeMs, old.ChangedMs), scheduleoutcome.Uncertain) // it may have been resumed since
+			r.SplitPause(max(lastChangeMs, old.ChangedMs), schedule.Uncertain) // it may have been resumed since
 		})
 		t.setSchedule(&next)
 	}
@@ -266,11 +267,11 @@ func (t *txn) settleRestore(s *Schedule, atMs int64) *fsmpb.Result {
 		return refuse(CodeMalformed, "the time is out of range")
 	}
 	next := *s
-	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.SplitPause(atMs, scheduleoutcome.Paused) })
+	t.updateOutcomes(&next, func(r *schedule.Record) { r.SplitPause(atMs, schedule.Paused) })
 	t.setSchedule(&next)
 	for _, id := range s.Runs {
 		if d, found := t.records.driver(id); found && d.Run.Uncertain && d.Held() {
-			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason})
+			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: schedule.UncertainReason})
 		}
 	}
 	return ok()

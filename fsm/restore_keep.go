@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // A running cluster knows things that its older archive doesn't, and that must not be undone: who has lost access, and
@@ -173,7 +173,7 @@ func (t *txn) keepEnds(present *View) {
 			_, withCost.Spent = present.Cost(d, present.scalars.timeMs)
 			t.keepOutcome(&withCost)
 			if t.findRequest(d.Origin.RequestID) == nil {
-				t.keepOrigin(d.Origin, NumberSubmitDriver, d.ID)
+				t.keepOrigin(d.Origin, fsmpb.NumberSubmitDriver, d.ID)
 			}
 		}
 	}
@@ -210,7 +210,7 @@ func (t *txn) keepLaunchedRuns(present *View) {
 func (t *txn) retireKeys(present *View) {
 	for _, d := range present.records.bySeq.Scan {
 		if d.Origin.Fingerprint != 0 && len(d.Attempts) > 0 && t.findRequest(d.Origin.RequestID) == nil && !d.State.Terminal() {
-			q := d.Origin.request(NumberSubmitDriver, "")
+			q := d.Origin.request(fsmpb.NumberSubmitDriver, "")
 			q.code = CodeConflict
 			q.message = "this key has started " + d.ID + ", which a restore has forgotten, and which may have run; " +
 				"to run the job again, use a new key"
@@ -281,23 +281,23 @@ func (t *txn) keepScheduleOutcomes(present *View) {
 		if !found {
 			continue
 		}
-		next, known := *s, scheduleoutcome.Decode(now.Outcomes)
+		next, known := *s, schedule.DecodeRecord(now.Outcomes)
 		next.SuccessMs = max(s.SuccessMs, now.SuccessMs)
 		unfinished := now.PendingMs() // a time that is being repeated still has the outcome of its earlier run
 		for _, d := range present.records.runsWhere(now, func(d *Driver) bool { return !d.State.Terminal() }) {
 			unfinished = append(unfinished, d.Run.TimeMs)
 		}
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
+		t.updateOutcomes(&next, func(r *schedule.Record) {
 			for _, e := range known.Times {
-				if e.Outcome.Ran() && r.Get(e.Ms).Outcome != scheduleoutcome.Succeeded && !slices.Contains(unfinished, e.Ms) {
+				if e.Outcome.Ran() && r.Get(e.Ms).Outcome != schedule.Succeeded && !slices.Contains(unfinished, e.Ms) {
 					r.SetRule(e.Ms, known.Rule(e.Ms))
-					kept := r.Put(e.Ms, scheduleoutcome.Rule{})
+					kept := r.Put(e.Ms, schedule.Rule{})
 					kept.Outcome, kept.Flags = e.Outcome, e.Flags
 				}
 			}
 			for _, ms := range unfinished {
-				if o := r.Get(ms).Outcome; o == scheduleoutcome.Failed || o == scheduleoutcome.Killed {
-					r.MarkUncertain(ms, scheduleoutcome.Rule{})
+				if o := r.Get(ms).Outcome; o == schedule.Failed || o == schedule.Killed {
+					r.MarkUncertain(ms, schedule.Rule{})
 				}
 			}
 		})

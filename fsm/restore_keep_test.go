@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -23,7 +23,7 @@ func (n *node) goBackTo(archive []byte) {
 // archive returns a backup, and lets some time pass.
 func (n *node) archive() []byte {
 	n.now += minuteMs
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{})
 	defer func() { n.now += minuteMs }()
 	return snapshot(n.t, n.s)
 }
@@ -36,7 +36,7 @@ func (n *node) tokenNames() (names []string) {
 	return names
 }
 
-func (n *node) revoke(name string) { n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: name}) }
+func (n *node) revoke(name string) { n.ok(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: name}) }
 
 // withBothSets runs a test on a cluster that is upgraded, and on one that still has the last release's command set.
 func withBothSets(t *testing.T, test func(*testing.T, *node)) {
@@ -44,7 +44,7 @@ func withBothSets(t *testing.T, test func(*testing.T, *node)) {
 		t.Run(fmt.Sprint("set ", set), func(t *testing.T) {
 			n := newNode(t)
 			n.set = set
-			n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
+			n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
 			test(t, n)
 		})
 	}
@@ -108,7 +108,7 @@ func TestTheProtectionsOfANewerArchivePrevail(t *testing.T) {
 
 func TestARestoreOpensNoQueue(t *testing.T) {
 	withBothSets(t, func(t *testing.T, n *node) {
-		set := func(c *fsmpb.SetQuota) { n.ok(NumberSetQuota, c) }
+		set := func(c *fsmpb.SetQuota) { n.ok(fsmpb.NumberSetQuota, c) }
 		id := n.submit(inFinance)
 		n.kill(id)
 		set(&fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 3, AllowedUsers: []string{"ann", "bob"}, StandIn: true, TaskUser: "svc"}})
@@ -139,10 +139,10 @@ func TestARestoreKeepsTheEndsOfDrivers(t *testing.T) {
 			waiting := n.submit(nil)
 			failed, killing := n.in(DriverRunning, false), n.submit(supervised)
 			archive := n.archive()
-			n.status(n.launch(succeeded), TaskFinished)
+			n.status(n.launch(succeeded), fsmpb.TaskFinished)
 			n.kill(killed)
-			n.status(failed, TaskFailed)
-			n.status(n.launch(killing), TaskRunning)
+			n.status(failed, fsmpb.TaskFailed)
+			n.status(n.launch(killing), fsmpb.TaskRunning)
 			n.kill(killing)
 			later := n.in(DriverFinished, false)
 			endedMs := n.now
@@ -161,7 +161,7 @@ func TestARestoreKeepsTheEndsOfDrivers(t *testing.T) {
 				wantState(t, d, want)
 				assert.Equal(t, "whether it has kept the time of its end", d.FinishedMs == endedMs, want.Terminal())
 			}
-			n.status(killing, TaskKilled)
+			n.status(killing, fsmpb.TaskKilled)
 			assert.Equal(t, "unfinished drivers", n.s.Counts().Active+n.s.Counts().Retrying+n.s.Counts().Waiting, 1)
 		})
 	}
@@ -174,14 +174,14 @@ func TestWorkThatHasSucceededIsNotStartedAgainAfterARestore(t *testing.T) {
 		archive := n.archive()
 		key := Stamp{TimeMs: n.now, RequestID: RequestID{1}, Fingerprint: 7}
 		submitWithKey := func() string {
-			return n.stamped(NumberSubmitDriver, key, &fsmpb.SubmitDriver{IdPrefix: "d-", Cores: 1}).DriverId
+			return n.stamped(fsmpb.NumberSubmitDriver, key, &fsmpb.SubmitDriver{IdPrefix: "d-", Cores: 1}).DriverId
 		}
 		named, keyed := n.wantRun("monthly", 1, CodeOK), submitWithKey()
-		n.status(n.launch(named), TaskFinished)
-		n.status(n.launch(keyed), TaskFinished)
+		n.status(n.launch(named), fsmpb.TaskFinished)
+		n.status(n.launch(keyed), fsmpb.TaskFinished)
 		n.in(DriverFinished, false)
 		n.goBackTo(archive)
-		assert.Equal(t, "the driver of the run", n.do(NumberSubmitDriver, namedRun("monthly", 1)).DriverId, named)
+		assert.Equal(t, "the driver of the run", n.do(fsmpb.NumberSubmitDriver, namedRun("monthly", 1)).DriverId, named)
 		assert.Equal(t, "the driver of the key", submitWithKey(), keyed)
 	}
 }
@@ -191,7 +191,7 @@ func TestARetryAfterARestoreFindsTheNamedRunThatIsRunning(t *testing.T) {
 		archive := n.archive()
 		id := n.wantRun("monthly", 1, CodeOK)
 		task := n.launch(id)
-		n.status(task, TaskRunning)
+		n.status(task, fsmpb.TaskRunning)
 		n.in(DriverRunning, false)
 		index := n.index
 		n.goBackTo(archive)
@@ -200,7 +200,7 @@ func TestARetryAfterARestoreFindsTheNamedRunThatIsRunning(t *testing.T) {
 		assert.Equal(t, "running drivers", n.s.Counts().Active, 1)
 		assert.Equal(t, "whether its attempt is from before the restore", n.driver(id).Current().Restored, true)
 		assert.Equal(t, "the driver of the run", n.wantRun("monthly", 1, CodeAttached), id)
-		n.status(task, TaskFinished)
+		n.status(task, fsmpb.TaskFinished)
 		assert.Equal(t, "the driver that has succeeded", n.wantRun("monthly", 1, CodeSucceeded), id)
 	})
 }
@@ -208,12 +208,12 @@ func TestARetryAfterARestoreFindsTheNamedRunThatIsRunning(t *testing.T) {
 func TestAFailureThatWasMadeUpForIsNotResubmittedAfterARestore(t *testing.T) {
 	n := subscribed(t)
 	before, since := n.in(DriverRunning, false), n.in(DriverRunning, false)
-	n.status(before, TaskFailed)
+	n.status(before, fsmpb.TaskFailed)
 	archive := n.archive()
-	n.status(since, TaskFailed)
+	n.status(since, fsmpb.TaskFailed)
 	successors := map[string]string{before: n.resubmitOnce(before).DriverId, since: n.resubmitOnce(since).DriverId}
-	n.status(n.launch(successors[before]), TaskFinished)
-	n.status(n.launch(successors[since]), TaskFinished)
+	n.status(n.launch(successors[before]), fsmpb.TaskFinished)
+	n.status(n.launch(successors[since]), fsmpb.TaskFinished)
 	n.goBackTo(archive)
 	for id, want := range successors {
 		assert.Equal(t, "the successor", n.driver(id).ResubmittedAs, want)
@@ -222,20 +222,20 @@ func TestAFailureThatWasMadeUpForIsNotResubmittedAfterARestore(t *testing.T) {
 
 func TestARestoreKeepsTheOutcomesOfASchedulesTimes(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapAllow)
+	n.scheduled("s", schedule.OverlapAllow)
 	archive := snapshot(t, n.s)
 	var times []int64
-	for _, end := range []TaskState{TaskFinished, TaskFailed, TaskRunning} {
+	for _, end := range []TaskState{fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskRunning} {
 		times = append(times, n.schedule("s").NextMs)
 		n.status(n.launch(n.advance("s")), end)
 	}
 	n.goBackTo(archive)
 	s := n.schedule("s")
-	n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{
+	n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{
 		Name: "s", Revision: s.Revision, DueMs: s.NextMs, UncertainMs: times, NextMs: times[2] + minuteMs,
 	})
-	record := scheduleoutcome.Decode(n.schedule("s").Outcomes)
-	for i, want := range []scheduleoutcome.Outcome{scheduleoutcome.Succeeded, scheduleoutcome.Failed, scheduleoutcome.Uncertain} {
+	record := schedule.DecodeRecord(n.schedule("s").Outcomes)
+	for i, want := range []schedule.Outcome{schedule.Succeeded, schedule.Failed, schedule.Uncertain} {
 		assert.Equal(t, "the outcome", record.Get(times[i]).Outcome, want)
 	}
 	assert.Elements(t, "the times to decide about", n.schedule("s").uncertain(), times[2:])
@@ -243,12 +243,12 @@ func TestARestoreKeepsTheOutcomesOfASchedulesTimes(t *testing.T) {
 
 func TestTimesThatAreBeingRepeatedDoNotKeepTheirEarlierOutcomes(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	n.backfill("s", 1000, 2000)
 	n.runAll(1000, 2000)
 	n.backfill("s", 1000, 2000)
 	n.goBackTo(n.archive())
-	assert.Equal(t, "the outcome of the time that was waiting", n.outcomeAt("s", 2000), scheduleoutcome.Uncertain)
+	assert.Equal(t, "the outcome of the time that was waiting", n.outcomeAt("s", 2000), schedule.Uncertain)
 }
 
 func TestTheKeyOfALaunchedDriverThatARestoreForgetsStartsNoOther(t *testing.T) {
@@ -256,7 +256,7 @@ func TestTheKeyOfALaunchedDriverThatARestoreForgetsStartsNoOther(t *testing.T) {
 	archive := n.archive()
 	submit := func(key byte) *fsmpb.Result {
 		stamp := Stamp{TimeMs: n.now, RequestID: RequestID{key}, Fingerprint: 7}
-		return n.stamped(NumberSubmitDriver, stamp, &fsmpb.SubmitDriver{IdPrefix: "d-", Cores: 1})
+		return n.stamped(fsmpb.NumberSubmitDriver, stamp, &fsmpb.SubmitDriver{IdPrefix: "d-", Cores: 1})
 	}
 	launched := submit(1).DriverId
 	n.launch(launched)
@@ -270,29 +270,29 @@ func TestTheKeyOfALaunchedDriverThatARestoreForgetsStartsNoOther(t *testing.T) {
 
 func TestAFailedTimeIsUncertainIfARestoreForgetsItsRerun(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	n.backfill("s", 1000)
 	n.runAll(1000)
 	archive := n.archive()
 	n.launch(n.backfill("s", 1000).DriverId)
 	n.goBackTo(archive)
-	assert.Equal(t, "the outcome", n.outcomeAt("s", 1000), scheduleoutcome.Uncertain)
+	assert.Equal(t, "the outcome", n.outcomeAt("s", 1000), schedule.Uncertain)
 }
 
 func TestAnApplicationThatHasEndedIsNotReportedAsFailedAfterARestore(t *testing.T) {
 	n := subscribed(t)
 	for _, id := range []string{"ended", "stopping", "live"} {
-		n.ok(NumberHostApp, hostedApp(id))
+		n.ok(fsmpb.NumberHostApp, hostedApp(id))
 		n.appEvent(id, FrameworkSubscribe, "fw-"+id)
 		n.executor(id, "agent")
 	}
 	archive := n.archive()
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "stopping", Reason: "done"})
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "ended", Reason: "done"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "stopping", Reason: "done"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "ended", Reason: "done"})
 	n.appEvent("ended", FrameworkTearDown, "fw-ended")
 	ended := n.hostedAs("ended")
 	n.now += minuteMs
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{})
 	n.goBackTo(archive)
 	for id, want := range map[string][2]bool{"ended": {true, true}, "stopping": {true, false}, "live": {}} {
 		assert.Equal(t, "whether "+id+" is stopped, and is over", [2]bool{n.hostedAs(id).Stopped, n.hostedAs(id).Over()}, want)
@@ -319,7 +319,7 @@ func TestAnExclusionDoesNotGrowByTheAgeOfAnArchive(t *testing.T) {
 	n := subscribed(t)
 	archive := n.archive()
 	n.now += dayMs
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{})
 	n.s.scalars.agentExclusions = []*AgentExclusion{{AgentId: "a", UntilMs: n.s.ClockMs() + minuteMs}}
 	n.restoreAt(archive, Present{State: n.s.View()})
 	assert.Equal(t, "the time that is left", n.s.scalars.agentExclusions[0].UntilMs-n.s.ClockMs(), minuteMs)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -55,58 +55,58 @@ func TestNoDriverGetsAnIDFromBeforeTheRestore(t *testing.T) {
 func TestARestoredStateAdoptsTasksLaunchedAfterTheBackup(t *testing.T) {
 	n := subscribed(t)
 	running, queued, failing := n.submit(nil), n.submit(nil), n.submit(supervised)
-	n.status(n.launch(running), TaskRunning)
+	n.status(n.launch(running), fsmpb.TaskRunning)
 	first := n.launch(failing)
-	n.status(first, TaskRunning)
+	n.status(first, fsmpb.TaskRunning)
 	killing := n.submit(supervised)
-	n.status(n.launch(killing), TaskRunning)
-	n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: killing})
+	n.status(n.launch(killing), fsmpb.TaskRunning)
+	n.ok(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: killing})
 	archive := snapshot(t, n.s)
 
 	n = newNode(t)
 	n.framework(FrameworkSubscribe, "before")
-	n.recordEvent(JournalSnapshotSaved, "")
+	n.recordEvent(fsmpb.JournalSnapshotSaved, "")
 	n.restore(archive)
 	fw := n.s.Framework()
 	assert.Equal(t, "ID", fw.ID, "fw")
 	assert.Equal(t, "Former", fw.Former, "before")
-	if got := n.journal(); !strings.HasSuffix(got, JournalSnapshotSaved+" 1") {
-		t.Errorf("the cluster's journal is %s, want it to end with %v", got, JournalSnapshotSaved+" 1")
+	if got := n.journal(); !strings.HasSuffix(got, fsmpb.JournalSnapshotSaved+" 1") {
+		t.Errorf("the cluster's journal is %s, want it to end with %v", got, fsmpb.JournalSnapshotSaved+" 1")
 	}
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
 	if fw := n.s.Framework(); fw.Former != "" || !fw.Restored {
 		t.Errorf("after the next subscription: %+v, want Restored and no Former", fw)
 	}
-	wantCode(t, n.status(running, TaskRunning).Code, CodeOK)
+	wantCode(t, n.status(running, fsmpb.TaskRunning).Code, CodeOK)
 	wantState(t, n.driver(running), DriverRunning)
-	if r := n.status(queued, TaskRunning); Code(r.Code) != CodeOK || r.Kill {
+	if r := n.status(queued, fsmpb.TaskRunning); Code(r.Code) != CodeOK || r.Kill {
 		t.Errorf("a driver that was launched after the archive was made: %v, want CodeOK without Kill", r)
 	}
 	wantState(t, n.driver(queued), DriverRunning)
 	later := TaskID(failing, 3)
-	if r := n.status(later, TaskRunning); Code(r.Code) != CodeOK || r.Kill {
+	if r := n.status(later, fsmpb.TaskRunning); Code(r.Code) != CodeOK || r.Kill {
 		t.Errorf("a later attempt: %v, want CodeOK without Kill", r)
 	}
-	if r := n.status(first, TaskRunning); !r.Kill {
+	if r := n.status(first, fsmpb.TaskRunning); !r.Kill {
 		t.Errorf("an attempt before the one that runs: %v, want it killed", r)
 	}
-	if r := n.status(TaskID(failing, 2), TaskRunning); !r.Kill {
+	if r := n.status(TaskID(failing, 2), fsmpb.TaskRunning); !r.Kill {
 		t.Errorf("an attempt before the one that runs: %v, want it killed", r)
 	}
 	if d := n.driver(failing); d.Current().TaskID != later || d.State != DriverRunning {
 		t.Errorf("the driver is %s as task %s, want RUNNING as %s", d.State, d.Current().TaskID, later)
 	}
-	if r := n.status(TaskID(killing, 1), TaskRunning); !r.Kill {
+	if r := n.status(TaskID(killing, 1), fsmpb.TaskRunning); !r.Kill {
 		t.Errorf("a later attempt of a driver that is being killed: %v, want it killed", r)
 	}
-	if r := n.status("submitted-later", TaskRunning); !r.Kill {
+	if r := n.status("submitted-later", fsmpb.TaskRunning); !r.Kill {
 		t.Errorf("a driver that the archive does not know: %v, want it killed", r)
 	}
-	if r := n.status("submitted-later", TaskFinished); r.Kill {
+	if r := n.status("submitted-later", fsmpb.TaskFinished); r.Kill {
 		t.Errorf("the end of such a driver: %v, want no Kill", r)
 	}
 	checkInvariants(t, n.s)
-	n.status(later, TaskFailed)
+	n.status(later, fsmpb.TaskFailed)
 	if got, want := n.launch(failing), TaskID(failing, 4); got != want {
 		t.Errorf("the next attempt is %s, want %s", got, want)
 	}
@@ -116,13 +116,14 @@ func TestAnAdoptedAttemptGetsItsIdentityOnce(t *testing.T) {
 	n := subscribed(t)
 	adopted, relaunched := n.submit(func(c *fsmpb.SubmitDriver) { c.TimeLimits = &TimeLimits{RunMs: 1000} }), n.submit(nil)
 	n.restore(snapshot(t, n.s))
-	n.status(adopted, TaskStaging)
+	n.status(adopted, fsmpb.TaskStaging)
 	n.launch(relaunched)
 	if d := n.driver(adopted); !d.Unconfirmed || d.Current().FrameworkID != "fw-"+adopted || d.Deadline() == 0 {
 		t.Errorf("%+v with %+v, want it unconfirmed, with the usual framework id and a deadline", d, d.Current())
 	}
 	for _, l := range [][2]string{{"nobody", "x"}, {TaskID(adopted, 1), "x"}, {adopted, "right"}, {adopted, "x"}, {relaunched, "x"}} {
-		n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: l[0], FrameworkId: l[1], SecretHash: []byte(l[1])}}})
+		n.ok(fsmpb.NumberConfirmLaunches,
+			&fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: l[0], FrameworkId: l[1], SecretHash: []byte(l[1])}}})
 	}
 	if d := n.driver(adopted); d.Unconfirmed || d.Current().FrameworkID != "right" || string(d.Current().SecretHash) != "right" {
 		t.Errorf("got %+v, want the first confirmation of its task", d.Current())
@@ -135,11 +136,11 @@ func TestAnAdoptedAttemptGetsItsIdentityOnce(t *testing.T) {
 
 func TestAnAdoptedRunIsNoLongerHeld(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	run := n.backfill("s", 1).DriverId
 	n.pause("s", true)
 	n.restore(snapshot(t, n.s))
-	n.status(run, TaskRunning)
+	n.status(run, fsmpb.TaskRunning)
 	if d := n.driver(run); d.State != DriverRunning || d.Run.Held {
 		t.Errorf("the run is %s, held: %t; want RUNNING and not held", d.State, d.Run.Held)
 	}
@@ -148,8 +149,8 @@ func TestAnAdoptedRunIsNoLongerHeld(t *testing.T) {
 
 func TestARestoreForgetsWhatMayHaveChangedSinceTheBackup(t *testing.T) {
 	n, c := borrowing(t)
-	n.ok(NumberEnforceGuarantees, c)
-	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", Storage: &fsmpb.NodeStorage{}}})
+	n.ok(fsmpb.NumberEnforceGuarantees, c)
+	n.ok(fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", Storage: &fsmpb.NodeStorage{}}})
 	id := n.in(DriverRunning, false)
 	n.restoreAt(snapshot(t, n.s), Present{ClockMs: n.logMs() + dayMs})
 	member, _ := n.s.Node("n1")
@@ -160,12 +161,12 @@ func TestARestoreForgetsWhatMayHaveChangedSinceTheBackup(t *testing.T) {
 }
 
 func TestARestoredRunIsCertainOnceMesosReportsIt(t *testing.T) {
-	for _, state := range []TaskState{TaskRunning, TaskFinished, TaskFailed, TaskKilled, TaskError} {
+	for _, state := range []TaskState{fsmpb.TaskRunning, fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskKilled, fsmpb.TaskError} {
 		n := subscribed(t)
-		n.scheduled("s", OverlapForbid)
+		n.scheduled("s", schedule.OverlapForbid)
 		run := n.launch(n.advance("s"))
 		n.restore(snapshot(t, n.s))
-		assert.Equal(t, "a task with a similar id is killed", n.status(run+"-retry-01", TaskRunning).Kill, true)
+		assert.Equal(t, "a task with a similar id is killed", n.status(run+"-retry-01", fsmpb.TaskRunning).Kill, true)
 		n.status(run, state)
 		assert.Equal(t, fmt.Sprint("uncertain after task state ", state), n.driver(run).Run.Uncertain, false)
 	}
@@ -173,17 +174,17 @@ func TestARestoredRunIsCertainOnceMesosReportsIt(t *testing.T) {
 
 func TestAPausedScheduleMayHaveRunSinceItsBackup(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	n.pause("s", true)
 	n.restore(snapshot(t, n.s))
-	assert.Equal(t, "outcome of later times", scheduleoutcome.Decode(n.schedule("s").Outcomes).Pause.Outcome, scheduleoutcome.Uncertain)
+	assert.Equal(t, "outcome of later times", schedule.DecodeRecord(n.schedule("s").Outcomes).Pause.Outcome, schedule.Uncertain)
 }
 
 func TestAScheduleRemembersTheAgeOfItsBackupOnlyIfAllMembersCan(t *testing.T) {
 	for set, want := range map[uint32]int64{8: 0, 9: startMs} {
 		n := newNode(t)
 		n.set = set
-		n.scheduled("s", OverlapForbid)
+		n.scheduled("s", schedule.OverlapForbid)
 		n.restore(snapshot(t, n.s))
 		assert.Equal(t, fmt.Sprint("at command set ", set), n.schedule("s").RestoredFromMs, want)
 	}
@@ -200,7 +201,7 @@ func TestNoApplicationGetsANumberFromBeforeTheRestore(t *testing.T) {
 
 // They may have run since the backup, so an operator decides.
 func TestNoRunThatWaitedInABackupStartsByItself(t *testing.T) {
-	for _, overlap := range []string{OverlapForbid, OverlapQueue, OverlapAllow} {
+	for _, overlap := range []string{schedule.OverlapForbid, schedule.OverlapQueue, schedule.OverlapAllow} {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.MaxDrivers = 1 })
 		n.submit(nil)
@@ -325,9 +326,9 @@ func TestAnAdoptedAttemptEndsTheOneInTheBackup(t *testing.T) {
 	n.restore(snapshot(t, n.s))
 	n.now += 1000
 	task := TaskID(id, 3)
-	assert.Equal(t, "an ended attempt is adopted", Code(n.status(task, TaskFailed).Code), CodeStale)
-	n.status(task, TaskRunning, func(st *Status) { st.AgentId = "agent-2" })
-	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: task, AgentHost: "host-2"}}})
+	assert.Equal(t, "an ended attempt is adopted", Code(n.status(task, fsmpb.TaskFailed).Code), CodeStale)
+	n.status(task, fsmpb.TaskRunning, func(st *Status) { st.AgentId = "agent-2" })
+	n.ok(fsmpb.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: task, AgentHost: "host-2"}}})
 
 	d := n.driver(id)
 	assert.Equal(t, "the end of the first attempt", d.Attempts[0].EndedMs, n.now)
@@ -344,7 +345,7 @@ func TestAllLaunchesInABatchAreConfirmed(t *testing.T) {
 	ended, id := n.in(DriverFinished, false), n.in(DriverRunning, false)
 	n.restore(snapshot(t, n.s))
 	assert.Equal(t, "a driver behind an ended one is unconfirmed", n.driver(id).Unconfirmed, true)
-	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: ended}, {TaskId: id}}})
+	n.ok(fsmpb.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: ended}, {TaskId: id}}})
 	d := n.driver(id)
 	assert.Equal(t, "Unconfirmed", d.Unconfirmed, false)
 	assert.Equal(t, "AgentHost", d.Current().AgentHost, "host-1")

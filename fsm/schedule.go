@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // Schedule submits the same driver at scheduled times. It is immutable, like Driver.
@@ -23,7 +24,7 @@ type Schedule struct {
 	Name      string
 	Cron      string // opaque to this package, like Timezone
 	Timezone  string
-	Overlap   string // see Overlaps
+	Overlap   string // see schedule.Overlaps
 	CatchUpMs int64  // how late a run may still be started; only the leader uses it, like JitterMs
 	JitterMs  int64
 	Keep      uint32              // number of finished runs to keep
@@ -59,13 +60,13 @@ type Schedule struct {
 	PhaseMs int64 `json:",omitempty"`
 	// Former is set from a change of the expression until the leader has handled the old one's due times.
 	Former *FormerTimes `json:",omitempty"`
-	// UncertainMs has the latest MaxRuns times that may have run after a restored archive was made, in order.
+	// UncertainMs has the latest schedule.MaxRuns times that may have run after a restored archive was made, in order.
 	UncertainMs []int64   `json:",omitempty"`
 	Backfill    *Backfill `json:",omitempty"` // the latest one
 
 	Failures uint64 `json:",omitempty"` // runs that have Failed
-	// FailedRun is the id of the latest such run outside a backfill, until a regular run or one for the
-	// same time succeeds. FailedForMs is its scheduled time.
+	// FailedRun is the id of the latest such run outside a backfill, until a run for the same time succeeds or,
+	// unless Overlap is schedule.OverlapQueueAll, a later regular run does. FailedForMs is its scheduled time.
 	FailedRun   string `json:",omitempty"`
 	FailedForMs int64  `json:",omitempty"`
 	// OwnerRevoked means that the last token of the schedule's user was revoked. It keeps running.
@@ -102,27 +103,9 @@ func (s *Schedule) setUncertain(times []int64) {
 	}
 }
 
-// The overlap rules: what happens if a run is due while an earlier one is in progress.
-const (
-	OverlapForbid  = "forbid"  // the run is skipped
-	OverlapQueue   = "queue"   // one run waits
-	OverlapReplace = "replace" // the earlier run is killed
-	OverlapAllow   = "allow"   // both run at the same time
-	// OverlapQueueAll lets every time wait for its turn, also those of an outage. A later success makes up for no failure.
-	OverlapQueueAll = "queue-all"
-)
-
-// Overlaps lists the overlap rules, the newest last.
-var Overlaps = []string{OverlapForbid, OverlapQueue, OverlapReplace, OverlapAllow, OverlapQueueAll}
-
 const (
 	// maxSchedules limits the number of schedules, because nothing deletes them automatically.
 	maxSchedules = 10_000
-	// MaxRuns limits a schedule's runs that are waiting or in progress, and also those that are
-	// retained.
-	MaxRuns = 1000
-	// MaxScheduleMs limits the durations in a schedule, so that sums with them cannot overflow.
-	MaxScheduleMs = 3650 * dayMs
 	// maxScheduleName leaves room in a run's driver id for the time and the number.
 	maxScheduleName = 100
 )
@@ -147,9 +130,9 @@ func (v *View) allSchedules() []*Schedule { return slices.Collect(v.Schedules) }
 
 // validateSchedule returns what is wrong with a schedule's settings, or "" if they are valid in this command set.
 func validateSchedule(s *fsmpb.Schedule, set uint32) string {
-	overlaps := Overlaps
+	overlaps := schedule.Overlaps
 	if set < commandset.QueueAllSince {
-		overlaps = Overlaps[:slices.Index(Overlaps, OverlapQueueAll)]
+		overlaps = schedule.Overlaps[:slices.Index(schedule.Overlaps, schedule.OverlapQueueAll)]
 	}
 	const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 	bad := func(r rune) bool { return !strings.ContainsRune(nameChars, r) }
@@ -163,14 +146,14 @@ func validateSchedule(s *fsmpb.Schedule, set uint32) string {
 		return "the schedule does not say when, or its texts are too long"
 	case !slices.Contains(overlaps, s.Overlap):
 		return "the overlap rule must be one of " + strings.Join(overlaps, ", ")
-	case s.CatchUpMs < 0 || s.CatchUpMs > MaxScheduleMs || s.JitterMs < 0 || s.JitterMs > MaxScheduleMs:
+	case s.CatchUpMs < 0 || s.CatchUpMs > schedule.MaxScheduleMs || s.JitterMs < 0 || s.JitterMs > schedule.MaxScheduleMs:
 		return "the durations of a schedule must be from 0 to ten years"
-	case s.Keep < 1 || s.Keep > MaxRuns:
-		return fmt.Sprintf("a schedule keeps 1 to %d runs", MaxRuns)
+	case s.Keep < 1 || s.Keep > schedule.MaxRuns:
+		return fmt.Sprintf("a schedule keeps 1 to %d runs", schedule.MaxRuns)
 	case s.Driver.DriverId != "":
 		return "the driver of a schedule has an id"
 	}
-	return validateSubmission(withRunID(s.Driver, s.Name, MaxTimeMs))
+	return validateSubmission(withRunID(s.Driver, s.Name, fsmpb.MaxTimeMs))
 }
 
 // settingsOf returns the part of a stored schedule that validateSchedule checked when it was set. Restore checks only
@@ -229,11 +212,12 @@ func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap,
 		CatchUpMs: s.CatchUpMs, JitterMs: s.JitterMs, Keep: s.Keep, Driver: s.Driver,
 		Revision: s.Revision, User: s.User, ChangedMs: s.ChangedMs, Paused: s.Paused, Note: s.Note,
-		NextMs: s.NextMs, QueuedMs: s.queuedMs(), WaitingMs: s.WaitingMs(WaitRequested), Blocked: s.Blocked, Runs: s.Runs,
+		NextMs: s.NextMs, QueuedMs: s.queuedMs(), WaitingMs: s.WaitingMs(fsmpb.WaitRequested), Blocked: s.Blocked, Runs: s.Runs,
 		SuccessMs: s.SuccessMs, Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
 		MissedMs: s.MissedMs, Restored: s.Restored, DoubtfulMs: s.DoubtfulMs,
 		HandledMs: s.HandledMs, SinceMs: s.SinceMs, PhaseMs: s.PhaseMs, Former: s.Former,
-		DelayedMs: s.WaitingMs(WaitDelayed), UncertainMs: s.UncertainMs, Backfill: backfillToPB(s.Backfill, s.WaitingMs(WaitBackfill)),
+		DelayedMs: s.WaitingMs(fsmpb.WaitDelayed), UncertainMs: s.UncertainMs,
+		Backfill: backfillToPB(s.Backfill, s.WaitingMs(fsmpb.WaitBackfill)),
 		Failures: s.Failures, FailedRun: s.FailedRun, FailedForMs: s.FailedForMs, OwnerRevoked: s.OwnerRevoked, Outcomes: s.Outcomes,
 		RestoredFromMs: s.RestoredFromMs,
 	}

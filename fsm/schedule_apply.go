@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // This file applies the commands that change schedules. Apply never evaluates a cron expression, because the nodes may
@@ -53,7 +53,7 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 		return r
 	}
 	if dropsBacklog {
-		t.skipWaiting(&next, WaitDelayed)
+		t.skipWaiting(&next, fsmpb.WaitDelayed)
 		next.Blocked = false // startRuns decides anew
 	} else if r := next.CheckOverlapChange(want.Overlap); r != nil {
 		return r
@@ -73,7 +73,7 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 	next.Cron, next.Timezone = want.Cron, want.Timezone
 	next.CatchUpMs, next.JitterMs = want.CatchUpMs, want.JitterMs
 	next.Overlap, next.Keep = want.Overlap, want.Keep
-	t.storeRevision(&next, JournalScheduleSet, want.User, scheduleChange(old, &next, c.SubmissionChange))
+	t.storeRevision(&next, fsmpb.JournalScheduleSet, want.User, scheduleChange(old, &next, c.SubmissionChange))
 	t.forgetRuns(next.Name)
 	if t.set >= commandset.ScheduleRunsSince {
 		t.startRuns(next.Name) // the overlap rule may have changed
@@ -81,9 +81,9 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 	return ok()
 }
 
-// hasBacklog reports whether s has OverlapQueueAll, and times that wait because of that rule.
+// hasBacklog reports whether s has schedule.OverlapQueueAll, and times that wait because of that rule.
 func (s *Schedule) hasBacklog() bool {
-	return s.Overlap == OverlapQueueAll && s.CountWaiting(WaitDelayed) > 0
+	return s.Overlap == schedule.OverlapQueueAll && s.CountWaiting(fsmpb.WaitDelayed) > 0
 }
 
 // CheckOverlapChange returns the refusal if s cannot get this overlap rule now, or nil. No other rule would run a
@@ -109,7 +109,7 @@ func (t *txn) resetNextTime(s *Schedule, atMs, phaseMs int64) {
 // new revision makes applyAdvanceSchedule refuse any step that the leader has computed from the old one.
 func (t *txn) storeRevision(s *Schedule, what, user, change string) {
 	s.Revision, s.User, s.ChangedMs = t.index, user, t.timeMs
-	t.updateOutcomes(s, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(s, func(r *schedule.Record) {
 		if old, found := t.records.schedules.Get(s.Name); found {
 			recordRevision(r, old, s)
 		} else {
@@ -128,7 +128,7 @@ func (t *txn) storeRevision(s *Schedule, what, user, change string) {
 }
 
 // applyPauseSchedule pauses or resumes a schedule. Resuming one that is not paused dismisses its uncertain times,
-// and with OverlapQueueAll also its failures.
+// and with schedule.OverlapQueueAll also its failures.
 func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	s, found := t.records.schedules.Get(c.Name)
 	if !found {
@@ -136,33 +136,33 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	}
 	next := *s
 	next.Paused, next.Note = c.Paused, ""
-	what := JournalScheduleResumed
+	what := fsmpb.JournalScheduleResumed
 	if c.Paused {
 		next.Note = clip(c.Note)
-		what = JournalSchedulePaused
+		what = fsmpb.JournalSchedulePaused
 	}
-	dismissesFailures := !c.Paused && !s.Paused && s.Overlap == OverlapQueueAll && s.FailedForMs != 0
+	dismissesFailures := !c.Paused && !s.Paused && s.Overlap == schedule.OverlapQueueAll && s.FailedForMs != 0
 	if next.Paused == s.Paused && next.Note == s.Note && next.DoubtfulMs == 0 && !dismissesFailures {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
 	if next.Paused != s.Paused { // don't catch up on runs due before or during the pause
 		t.resetNextTime(&next, c.AtMs, cmp.Or(s.NextMs, s.PhaseMs))
 		// A time that only a backfill or a rerun has delayed stays due. Any other queued time is skipped.
-		if live := t.liveRuns(s); (live.regular == 0 && live.extra > 0) || s.Overlap == OverlapQueueAll {
+		if live := t.liveRuns(s); (live.regular == 0 && live.extra > 0) || s.Overlap == schedule.OverlapQueueAll {
 			next.delayQueued()
 		}
-		t.skipWaiting(&next, WaitQueued)
+		t.skipWaiting(&next, fsmpb.WaitQueued)
 		next.Former = nil
 	}
 	if dismissesFailures {
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.Failing, MaxTimeMs) })
+		t.updateOutcomes(&next, func(r *schedule.Record) { r.Dismiss(schedule.Failing, fsmpb.MaxTimeMs) })
 	}
 	// Ending a pause must not dismiss uncertain times as a side effect.
 	if !c.Paused && (!s.Paused || t.set < commandset.ScheduleRunsSince) {
 		next.setUncertain(nil)
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.Undecided, MaxTimeMs) })
+		t.updateOutcomes(&next, func(r *schedule.Record) { r.Dismiss(schedule.Undecided, fsmpb.MaxTimeMs) })
 	}
-	next.Blocked = next.Blocked && next.CountWaiting(WaitRequested) > 0
+	next.Blocked = next.Blocked && next.CountWaiting(fsmpb.WaitRequested) > 0
 	t.storeRevision(&next, what, c.User, "")
 	if t.set >= commandset.ScheduleRunsSince {
 		t.holdBackfill(&next)
@@ -173,7 +173,7 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 
 // noSchedule returns the refusal for an unknown schedule.
 func noSchedule(name string) *fsmpb.Result {
-	return refuse(CodeNotFound, "no schedule has the name '%s'", Clip(name, maxScheduleName))
+	return refuse(CodeNotFound, "no schedule has the name '%s'", fsmpb.Clip(name, maxScheduleName))
 }
 
 // applyDeleteSchedule deletes a schedule but keeps its runs, which become ordinary drivers.
@@ -202,8 +202,8 @@ func applyDeleteSchedule(t *txn, c *fsmpb.DeleteSchedule) *fsmpb.Result {
 		t.updateSilently(d, &next)
 	}
 	job := ownerOf(s)
-	t.appendEvent(&ClusterEvent{What: JournalScheduleDeleted, Subject: s.Name, User: c.User, Job: job})
-	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: JournalScheduleDeleted, Queue: job.Queue, Owner: job.User})
+	t.appendEvent(&ClusterEvent{What: fsmpb.JournalScheduleDeleted, Subject: s.Name, User: c.User, Job: job})
+	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: fsmpb.JournalScheduleDeleted, Queue: job.Queue, Owner: job.User})
 	return ok()
 }
 
@@ -215,14 +215,14 @@ func applyDeleteSchedule(t *txn, c *fsmpb.DeleteSchedule) *fsmpb.Result {
 // being run. A command with ReconciledMs is not a step; see settleRestore.
 func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 	s, found := t.records.schedules.Get(c.Name)
-	if !found || s.Overlap != OverlapQueueAll || s.Restored {
+	if !found || s.Overlap != schedule.OverlapQueueAll || s.Restored {
 		c.EarlierMs = nil
 	}
 	switch {
 	case found && c.ReconciledMs != 0 && t.set >= commandset.OutcomesSince:
 		return t.settleRestore(s, c.ReconciledMs)
 	case !found || s.Paused || s.Revision != c.Revision || s.NextMs != c.DueMs:
-		return refuse(CodeConflict, "the schedule '%s' has moved on", Clip(c.Name, maxScheduleName))
+		return refuse(CodeConflict, "the schedule '%s' has moved on", fsmpb.Clip(c.Name, maxScheduleName))
 	case !validTime(c.NextMs) || !validTime(c.RunMs) || !validTime(c.MissedMs) ||
 		c.NextMs < max(c.DueMs, 1) || c.NextMs <= max(c.RunMs, c.MissedMs),
 		slices.ContainsFunc(c.EarlierMs, func(ms int64) bool { return ms <= 0 || ms >= c.RunMs }):
@@ -252,16 +252,16 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 	} else if s.Restored && runMs != 0 {
 		next.DoubtfulMs, runMs = runMs, 0
 	}
-	if runMs != 0 && s.Overlap == OverlapQueueAll { // the leader limits the backlog, by leaving NextMs in the past
+	if runMs != 0 && s.Overlap == schedule.OverlapQueueAll { // the leader limits the backlog, by leaving NextMs in the past
 		next.delayQueued()
-		next.addWaiting(WaitDelayed, append(c.EarlierMs, runMs)...)
+		next.addWaiting(fsmpb.WaitDelayed, append(c.EarlierMs, runMs)...)
 		runMs = 0
 	}
-	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { recordAdvance(r, s, c, t.set) })
+	t.updateOutcomes(&next, func(r *schedule.Record) { recordAdvance(r, s, c, t.set) })
 	t.setSchedule(&next)
 	if c.Missed > 0 {
-		t.appendEvent(&ClusterEvent{What: JournalRunsMissed, Subject: s.Name})
-		t.notifyRuns(s, NoticeScheduleMissed, c.Missed, c.MissedMs)
+		t.appendEvent(&ClusterEvent{What: fsmpb.JournalRunsMissed, Subject: s.Name})
+		t.notifyRuns(s, fsmpb.NoticeScheduleMissed, c.Missed, c.MissedMs)
 	}
 	if runMs != 0 {
 		t.handleDueRun(s.Name, runMs)
@@ -275,7 +275,7 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 func applyRunSchedule(t *txn, c *fsmpb.RunSchedule) *fsmpb.Result {
 	kind := RunKind(c.Kind)
 	if t.set < commandset.ScheduleRunsSince {
-		kind = RunRegular
+		kind = fsmpb.RunRegular
 	}
 	s, found := t.records.schedules.Get(c.Name)
 	if !found {
@@ -287,24 +287,25 @@ func applyRunSchedule(t *txn, c *fsmpb.RunSchedule) *fsmpb.Result {
 	switch {
 	case len(c.TimesMs) == 0 || slices.ContainsFunc(c.TimesMs, func(ms int64) bool { return ms == 0 || !validTime(ms) }):
 		return refuse(CodeMalformed, "no time to run for, or one out of range")
-	case kind == RunBackfill:
+	case kind == fsmpb.RunBackfill:
 		return t.requestBackfill(s, c)
-	case kind == RunAgain && (len(c.TimesMs) > 1 || !slices.Contains(s.uncertain(), c.TimesMs[0])):
+	case kind == fsmpb.RunAgain && (len(c.TimesMs) > 1 || !slices.Contains(s.uncertain(), c.TimesMs[0])):
 		return refuse(CodeConflict, "that time of '%s' is not uncertain any more; look at the schedule again", s.Name)
-	case kind == RunAgain:
+	case kind == fsmpb.RunAgain:
 		t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: "run"})
-		return t.rerun(s, s.Driver, t.runOf(s, c.TimesMs[0], RunAgain))
-	case kind != RunRegular:
+		return t.rerun(s, s.Driver, t.runOf(s, c.TimesMs[0], fsmpb.RunAgain))
+	case kind != fsmpb.RunRegular:
 		return refuse(CodeMalformed, "unknown kind of run")
-	case t.liveRuns(s).regular+s.CountWaiting(WaitRequested)+len(c.TimesMs) > MaxRuns:
-		return refuse(CodeConflict, "a schedule can have %d runs at a time, and '%s' would have more; ask for fewer times", MaxRuns, s.Name)
+	case t.liveRuns(s).regular+s.CountWaiting(fsmpb.WaitRequested)+len(c.TimesMs) > schedule.MaxRuns:
+		return refuse(CodeConflict, "a schedule can have %d runs at a time, and '%s' would have more; ask for fewer times",
+			schedule.MaxRuns, s.Name)
 	}
 	next := *s
-	next.addWaiting(WaitRequested, c.TimesMs...)
+	next.addWaiting(fsmpb.WaitRequested, c.TimesMs...)
 	if t.set < commandset.ScheduleRunsSince {
 		next.DoubtfulMs = 0
 	}
-	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(&next, func(r *schedule.Record) {
 		for _, ms := range c.TimesMs {
 			r.Put(ms, s.rule())
 		}
@@ -336,7 +337,7 @@ func applyGiveSchedule(t *txn, c *fsmpb.GiveSchedule) *fsmpb.Result {
 	next.Driver = cloneSubmission(s.Driver)
 	next.OwnerRevoked = false
 	next.Driver.User = c.Owner
-	t.storeRevision(&next, JournalScheduleGiven, c.User, scheduleChange(s, &next, ""))
+	t.storeRevision(&next, fsmpb.JournalScheduleGiven, c.User, scheduleChange(s, &next, ""))
 	t.startBacklogs()
 	return ok()
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // A backfill runs a schedule for times in the past. Its times wait in Schedule.Waiting, and startRuns submits them
@@ -21,7 +21,7 @@ type Backfill struct {
 	Failed    uint32 // including runs that were killed
 	Cancelled uint32
 	// FailedMs has the times whose run failed, also in earlier backfills, until they are requested again or a
-	// rerun succeeds. It is sorted, and limited to the latest MaxRuns.
+	// rerun succeeds. It is sorted, and limited to the latest schedule.MaxRuns.
 	FailedMs []int64
 	// IgnorePause means that one of its requests has asked for it to run while the schedule is paused.
 	IgnorePause bool `json:",omitempty"`
@@ -48,7 +48,7 @@ func (d *Driver) cancelledWithBackfill() bool { return d.Reason == cancelledReas
 // afterRun returns the backfill as it is after the end of d, which may be any run of its schedule. A successful rerun
 // also clears its time from FailedMs. b may be nil.
 func (b *Backfill) afterRun(d *Driver) *Backfill {
-	if b == nil || d.Run.Kind == RunRegular {
+	if b == nil || d.Run.Kind == fsmpb.RunRegular {
 		return b
 	}
 	next := *b
@@ -56,7 +56,7 @@ func (b *Backfill) afterRun(d *Driver) *Backfill {
 		next.FailedMs = without(b.FailedMs, d.Run.TimeMs)
 	}
 	switch {
-	case d.Run.Kind != RunBackfill:
+	case d.Run.Kind != fsmpb.RunBackfill:
 	case d.State == DriverFinished:
 		next.Succeeded++
 	case d.cancelledWithBackfill(), d.Run.Uncertain:
@@ -77,10 +77,10 @@ func (b *Backfill) afterRefusal(ms int64) *Backfill {
 	return &next
 }
 
-// latestTimes returns the latest MaxRuns distinct values of times and more, sorted, in a new slice.
+// latestTimes returns the latest schedule.MaxRuns distinct values of times and more, sorted, in a new slice.
 func latestTimes(times []int64, more ...int64) []int64 {
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(times, more))))
-	return all[max(len(all)-MaxRuns, 0):]
+	return all[max(len(all)-schedule.MaxRuns, 0):]
 }
 
 // Unrequested returns the times for which no run of a backfill and no rerun is waiting or in progress.
@@ -90,9 +90,9 @@ func (v *View) Unrequested(s *Schedule, timesMs []int64) []int64 {
 
 // unrequested implements View.Unrequested.
 func (t *trees) unrequested(s *Schedule, timesMs []int64) []int64 {
-	requested := s.WaitingMs(WaitBackfill)
+	requested := s.WaitingMs(fsmpb.WaitBackfill)
 	for _, id := range s.Runs {
-		if d, found := t.driver(id); found && d.Run.Kind != RunRegular && !d.State.Terminal() {
+		if d, found := t.driver(id); found && d.Run.Kind != fsmpb.RunRegular && !d.State.Terminal() {
 			requested = append(requested, d.Run.TimeMs)
 		}
 	}
@@ -118,11 +118,11 @@ func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 			return !o.Missing()
 		})
 	}
-	if unfinished := int(b.Total - b.Succeeded - b.Failed - b.Cancelled); unfinished+len(times) > MaxRuns {
+	if unfinished := int(b.Total - b.Succeeded - b.Failed - b.Cancelled); unfinished+len(times) > schedule.MaxRuns {
 		return refuse(CodeConflict, "a backfill can have %d unfinished runs, and that of '%s' would have %d; ask for fewer times",
-			MaxRuns, s.Name, unfinished+len(times))
+			schedule.MaxRuns, s.Name, unfinished+len(times))
 	}
-	b.User = Clip(c.User, maxName)
+	b.User = fsmpb.Clip(c.User, maxName)
 	b.Total += uint32(len(times))
 	b.FailedMs = without(b.FailedMs, times...)
 	b.IgnorePause = b.IgnorePause || (c.IgnorePause && t.set >= commandset.IgnorePauseSince)
@@ -131,15 +131,15 @@ func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 	}
 	next := *s
 	next.Backfill = &b
-	next.addWaiting(WaitBackfill, times...)
+	next.addWaiting(fsmpb.WaitBackfill, times...)
 	next.setUncertain(without(s.uncertain(), times...))
-	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(&next, func(r *schedule.Record) {
 		for _, ms := range times {
 			rule := s.rule()
 			if onlyMissing { // it may come from an earlier expression
 				_, rule = r.Lookup(ms)
 			}
-			r.Put(ms, rule).Flags &^= scheduleoutcome.BackfillFailed | scheduleoutcome.Undecided
+			r.Put(ms, rule).Flags &^= schedule.BackfillFailed | schedule.Undecided
 		}
 	})
 	t.setSchedule(&next)
@@ -156,17 +156,17 @@ func applyCancelBackfill(t *txn, c *fsmpb.CancelBackfill) *fsmpb.Result {
 		return noSchedule(c.Name)
 	}
 	next := *s
-	requested := next.takeWaiting(WaitRequested) // earlier releases kept the times of their backfills here
+	requested := next.takeWaiting(fsmpb.WaitRequested) // earlier releases kept the times of their backfills here
 	switch {
 	case s.Backfill.InProgress():
 		next.cancelWaitingBackfill()
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Withdraw(without(s.PendingMs(), next.PendingMs()...)) })
+		t.updateOutcomes(&next, func(r *schedule.Record) { r.Withdraw(without(s.PendingMs(), next.PendingMs()...)) })
 	case len(requested) > 0:
 	case s.Backfill != nil && len(s.Backfill.FailedMs) > 0:
 		b := *s.Backfill
 		b.FailedMs = nil
 		next.Backfill = &b
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.BackfillFailed, MaxTimeMs) })
+		t.updateOutcomes(&next, func(r *schedule.Record) { r.Dismiss(schedule.BackfillFailed, fsmpb.MaxTimeMs) })
 	default:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
@@ -175,8 +175,8 @@ func applyCancelBackfill(t *txn, c *fsmpb.CancelBackfill) *fsmpb.Result {
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: cancelledReason, User: c.User})
 	}
 	t.startRuns(s.Name)
-	t.appendEvent(&ClusterEvent{What: JournalBackfillCancelled, Subject: s.Name, User: c.User})
-	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: JournalBackfillCancelled})
+	t.appendEvent(&ClusterEvent{What: fsmpb.JournalBackfillCancelled, Subject: s.Name, User: c.User})
+	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: fsmpb.JournalBackfillCancelled})
 	return ok()
 }
 
@@ -193,7 +193,9 @@ func (t *txn) holdBackfill(s *Schedule) {
 }
 
 // awaitsBackfillLaunch reports whether d is a run of a backfill that is queued or between two attempts.
-func (d *Driver) awaitsBackfillLaunch() bool { return d.Run.Kind == RunBackfill && d.awaitsLaunch() }
+func (d *Driver) awaitsBackfillLaunch() bool {
+	return d.Run.Kind == fsmpb.RunBackfill && d.awaitsLaunch()
+}
 
 // BackfillRule is the expression and the zone with which some waiting times of a backfill will run, instead of those in
 // Schedule.Outcomes. Outcomes changes only when such a run ends, so that cancelling the run loses nothing.
@@ -202,16 +204,16 @@ type BackfillRule struct {
 	TimesMs        []int64
 }
 
-func (r BackfillRule) rule() scheduleoutcome.Rule {
-	return scheduleoutcome.Rule{Cron: r.Cron, Timezone: r.Timezone}
+func (r BackfillRule) rule() schedule.Rule {
+	return schedule.Rule{Cron: r.Cron, Timezone: r.Timezone}
 }
 
 // useRule makes the times run with rule. Only those that have an outcome under another rule need an entry in Rules. b
 // must be a copy that is not stored yet.
-func (b *Backfill) useRule(rule scheduleoutcome.Rule, timesMs []int64, recorded *scheduleoutcome.Record) {
+func (b *Backfill) useRule(rule schedule.Rule, timesMs []int64, recorded *schedule.Record) {
 	var changed []int64
 	for _, ms := range timesMs {
-		if recorded.Get(ms).Outcome != scheduleoutcome.Unknown && recorded.Rule(ms) != rule {
+		if recorded.Get(ms).Outcome != schedule.Unknown && recorded.Rule(ms) != rule {
 			changed = append(changed, ms)
 		}
 	}
@@ -221,7 +223,7 @@ func (b *Backfill) useRule(rule scheduleoutcome.Rule, timesMs []int64, recorded 
 }
 
 // ruleFor returns the rule that a waiting time has in Rules, if any. b may be nil.
-func (b *Backfill) ruleFor(ms int64) (rule scheduleoutcome.Rule, found bool) {
+func (b *Backfill) ruleFor(ms int64) (rule schedule.Rule, found bool) {
 	if b == nil {
 		return rule, false
 	}
@@ -235,7 +237,7 @@ func (b *Backfill) ruleFor(ms int64) (rule scheduleoutcome.Rule, found bool) {
 
 // recordRule copies a waiting time's rule from Rules to r, when the time gets an outcome without a run. Later repeats
 // of the time then get the rule that the run would have had. b may be nil.
-func (b *Backfill) recordRule(r *scheduleoutcome.Record, ms int64) {
+func (b *Backfill) recordRule(r *schedule.Record, ms int64) {
 	if rule, found := b.ruleFor(ms); found {
 		r.SetRule(ms, rule)
 	}
@@ -257,7 +259,7 @@ func (b *Backfill) withoutRuleFor(ms int64) *Backfill {
 // cancelWaitingBackfill cancels the waiting times of the backfill, which must exist. s must be a copy that is not stored yet.
 func (s *Schedule) cancelWaitingBackfill() {
 	b := *s.Backfill
-	b.Cancelled += uint32(len(s.takeWaiting(WaitBackfill)))
+	b.Cancelled += uint32(len(s.takeWaiting(fsmpb.WaitBackfill)))
 	b.Rules = nil
 	s.Backfill = &b
 }
@@ -266,16 +268,16 @@ func (s *Schedule) cancelWaitingBackfill() {
 // That is so for the run of a backfill, unless it was cancelled before its first launch.
 func replacesRule(d *Driver) bool {
 	withdrawn := d.cancelledWithBackfill() && len(d.Attempts) == 0
-	return d.Run.Kind == RunBackfill && d.Run.Cron != "" && !withdrawn
+	return d.Run.Kind == fsmpb.RunBackfill && d.Run.Cron != "" && !withdrawn
 }
 
 // repeatsReplacedRule reports whether d repeats a run whose time has since been backfilled with another rule. Such a
 // run does other work than its time now stands for, so its end must not become the outcome of that time.
 func repeatsReplacedRule(s *Schedule, d *Driver) bool {
-	if d.Run.Kind != RunAgain || d.Run.Cron == "" {
+	if d.Run.Kind != fsmpb.RunAgain || d.Run.Cron == "" {
 		return false
 	}
-	recorded := scheduleoutcome.Decode(s.Outcomes).Rule(d.Run.TimeMs)
+	recorded := schedule.DecodeRecord(s.Outcomes).Rule(d.Run.TimeMs)
 	return recorded.Cron != "" && recorded != d.Run.rule()
 }
 

@@ -6,23 +6,23 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // A schedule keeps a record of what has become of each of its times (Schedule.Outcomes), which outlives the drivers of
-// the runs. Package scheduleoutcome defines the format. A single time has an entry. Many times with the same outcome,
+// the runs. Package schedule defines the format. A single time has an entry. Many times with the same outcome,
 // as in an outage or a pause, form a span, because Apply cannot evaluate the expression to list them.
 //
 // All writes go through updateOutcomes.
 
 // rule returns the schedule's current expression and zone.
-func (s *Schedule) rule() scheduleoutcome.Rule {
-	return scheduleoutcome.Rule{Cron: s.Cron, Timezone: s.Timezone}
+func (s *Schedule) rule() schedule.Rule {
+	return schedule.Rule{Cron: s.Cron, Timezone: s.Timezone}
 }
 
 // rule returns the expression and the zone that the run was submitted with.
-func (r Run) rule() scheduleoutcome.Rule {
-	return scheduleoutcome.Rule{Cron: r.Cron, Timezone: r.Timezone}
+func (r Run) rule() schedule.Rule {
+	return schedule.Rule{Cron: r.Cron, Timezone: r.Timezone}
 }
 
 // Outcomes returns s.Outcomes. If the schedule has no record yet, it returns the one that it would get at nowMs.
@@ -35,16 +35,16 @@ func (v *View) Outcomes(s *Schedule, nowMs int64) []byte {
 
 // outcomes returns a newly decoded copy of a schedule's record. A schedule from before commandset.OutcomesSince has
 // none, so outcomes builds one from the retained runs and the summary fields, such as FailedRun.
-func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
+func (t *trees) outcomes(s *Schedule, nowMs int64) *schedule.Record {
 	if len(s.Outcomes) > 0 {
-		return scheduleoutcome.Decode(s.Outcomes)
+		return schedule.DecodeRecord(s.Outcomes)
 	}
 	// The record begins with the first time that has not been handled. Earlier ones count as forgotten.
 	firstMs := cmp.Or(s.NextMs, s.Former.GetNextMs(), nowMs+1)
 	if s.Paused && !s.Restored && s.SinceMs != 0 { // no regular run or backfill has started since
 		firstMs = s.SinceMs + 1
 	}
-	r := &scheduleoutcome.Record{Forgotten: scheduleoutcome.Span{
+	r := &schedule.Record{Forgotten: schedule.Span{
 		Rule: s.rule(), ToMs: firstMs - 1, PhaseMs: cmp.Or(s.NextMs, s.PhaseMs),
 	}}
 	if s.Paused {
@@ -61,10 +61,10 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 		}
 	}
 	// Some of those failures may have been dismissed. The summary fields say which are left, so take the flags from them.
-	r.Dismiss(scheduleoutcome.Failing|scheduleoutcome.BackfillFailed, MaxTimeMs)
-	flagFailure := func(ms int64, f scheduleoutcome.Flags) {
+	r.Dismiss(schedule.Failing|schedule.BackfillFailed, fsmpb.MaxTimeMs)
+	flagFailure := func(ms int64, f schedule.Flags) {
 		e := r.Put(ms, cmp.Or(r.Rule(ms), s.rule()))
-		e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Failed)
+		e.Outcome = cmp.Or(e.Outcome, schedule.Failed)
 		e.Flags |= f
 	}
 	for _, ms := range s.PendingMs() {
@@ -74,11 +74,11 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 		r.MarkUncertain(ms, s.rule())
 	}
 	if s.FailedRun != "" {
-		flagFailure(s.FailedForMs, scheduleoutcome.Failing)
+		flagFailure(s.FailedForMs, schedule.Failing)
 	}
 	if s.Backfill != nil {
 		for _, ms := range s.Backfill.FailedMs {
-			flagFailure(ms, scheduleoutcome.BackfillFailed)
+			flagFailure(ms, schedule.BackfillFailed)
 		}
 	}
 	return r
@@ -89,7 +89,7 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 //
 // It contains the gate for its callers. Before commandset.OutcomesSince it does nothing, so callers also maintain the
 // summary fields themselves. From then on, it overwrites what they have set.
-func (t *txn) updateOutcomes(s *Schedule, change func(*scheduleoutcome.Record)) {
+func (t *txn) updateOutcomes(s *Schedule, change func(*schedule.Record)) {
 	from := s
 	if len(s.Outcomes) == 0 {
 		if t.set < commandset.OutcomesSince {
@@ -103,17 +103,17 @@ func (t *txn) updateOutcomes(s *Schedule, change func(*scheduleoutcome.Record)) 
 	r := t.records.outcomes(from, t.timeMs)
 	change(r)
 	s.Outcomes = r.TrimAndEncode(s.PendingMs())
-	s.setUncertain(r.Flagged(scheduleoutcome.Undecided, MaxRuns))
+	s.setUncertain(r.Flagged(schedule.Undecided, schedule.MaxRuns))
 	if s.Backfill != nil {
 		b := *s.Backfill
-		b.FailedMs = r.Flagged(scheduleoutcome.BackfillFailed, MaxRuns)
+		b.FailedMs = r.Flagged(schedule.BackfillFailed, schedule.MaxRuns)
 		s.Backfill = &b
 	}
 	s.FailedRun, s.FailedForMs = "", 0
-	for _, ms := range r.Flagged(scheduleoutcome.Failing, 1) {
+	for _, ms := range r.Flagged(schedule.Failing, 1) {
 		s.FailedForMs = ms
 		for _, id := range s.Runs {
-			if d, found := t.records.driver(id); found && d.Run.TimeMs == ms && d.Run.Kind != RunBackfill && d.Failed() {
+			if d, found := t.records.driver(id); found && d.Run.TimeMs == ms && d.Run.Kind != fsmpb.RunBackfill && d.Failed() {
 				s.FailedRun = id
 			}
 		}
@@ -121,7 +121,7 @@ func (t *txn) updateOutcomes(s *Schedule, change func(*scheduleoutcome.Record)) 
 }
 
 // recordEnd sets the outcome and the flags of the scheduled time of d, a run of s that has ended.
-func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
+func recordEnd(r *schedule.Record, s *Schedule, d *Driver) {
 	before, _ := r.Lookup(d.Run.TimeMs)
 	e := r.Put(d.Run.TimeMs, d.Run.rule())
 	switch {
@@ -129,48 +129,48 @@ func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 		r.MarkUncertain(e.Ms, d.Run.rule())
 		return
 	case d.State == DriverFinished:
-		e.Outcome, e.Flags = scheduleoutcome.Succeeded, 0
-		if d.Run.Kind == RunRegular && s.Overlap != OverlapQueueAll {
-			r.Dismiss(scheduleoutcome.Failing, e.Ms)
+		e.Outcome, e.Flags = schedule.Succeeded, 0
+		if d.Run.Kind == fsmpb.RunRegular && s.Overlap != schedule.OverlapQueueAll {
+			r.Dismiss(schedule.Failing, e.Ms)
 			// Also dismiss the failures of times that are still in the future. They ran early, for example because of
 			// wrong clocks.
-			r.DismissAfter(scheduleoutcome.Failing, max(s.HandledMs, d.FinishedMs))
+			r.DismissAfter(schedule.Failing, max(s.HandledMs, d.FinishedMs))
 		}
 		return
 	case d.Failed():
-		e.Outcome = scheduleoutcome.Failed
-		if d.Run.Kind != RunBackfill {
-			e.Flags |= scheduleoutcome.Failing
+		e.Outcome = schedule.Failed
+		if d.Run.Kind != fsmpb.RunBackfill {
+			e.Flags |= schedule.Failing
 		}
 	// The run was killed. If it was never launched, it counts only for a time without an outcome, and only if its
 	// backfill was not cancelled.
-	case len(d.Attempts) > 0, before == scheduleoutcome.Unknown && !d.cancelledWithBackfill():
-		e.Outcome = scheduleoutcome.Killed
-		if s.Overlap == OverlapQueueAll && d.Run.Kind != RunBackfill && !scheduleoutcome.IsExtraRun(e.Ms) { // it leaves a gap
-			e.Flags |= scheduleoutcome.Failing
+	case len(d.Attempts) > 0, before == schedule.Unknown && !d.cancelledWithBackfill():
+		e.Outcome = schedule.Killed
+		if s.Overlap == schedule.OverlapQueueAll && d.Run.Kind != fsmpb.RunBackfill && !schedule.IsExtraRun(e.Ms) { // it leaves a gap
+			e.Flags |= schedule.Failing
 		}
 	}
-	if d.Run.Kind == RunBackfill && !d.cancelledWithBackfill() {
-		e.Flags |= scheduleoutcome.BackfillFailed
+	if d.Run.Kind == fsmpb.RunBackfill && !d.cancelledWithBackfill() {
+		e.Flags |= schedule.BackfillFailed
 	}
 }
 
 // dueSpan returns a span with the outcome o, from the first time that the leader has not handled yet to toMs. After a
 // change of the expression, the span belongs to the former one.
-func (s *Schedule) dueSpan(toMs int64, o scheduleoutcome.Outcome) scheduleoutcome.Span {
+func (s *Schedule) dueSpan(toMs int64, o schedule.Outcome) schedule.Span {
 	rule, firstMs := s.rule(), s.NextMs
 	if f := s.Former; f != nil {
-		rule, firstMs = scheduleoutcome.Rule{Cron: f.Cron, Timezone: f.Timezone}, f.NextMs
+		rule, firstMs = schedule.Rule{Cron: f.Cron, Timezone: f.Timezone}, f.NextMs
 	}
-	return scheduleoutcome.Span{Rule: rule, FromMs: firstMs, ToMs: toMs, PhaseMs: firstMs, Outcome: o}
+	return schedule.Span{Rule: rule, FromMs: firstMs, ToMs: toMs, PhaseMs: firstMs, Outcome: o}
 }
 
 // recordAdvance records the missed, due and uncertain times of the step c. s is the schedule before the step.
-func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSchedule, set uint32) {
-	if n := len(r.Spans); n > 0 && s.NextMs == 0 && r.Spans[n-1].Outcome == scheduleoutcome.Paused {
+func recordAdvance(r *schedule.Record, s *Schedule, c *fsmpb.AdvanceSchedule, set uint32) {
+	if n := len(r.Spans); n > 0 && s.NextMs == 0 && r.Spans[n-1].Outcome == schedule.Paused {
 		r.Spans[n-1].ToMs = min(r.Spans[n-1].ToMs, c.NextMs-1) // the clock that ended the pause may be ahead of the leader's
 	}
-	due := s.dueSpan(c.MissedMs, scheduleoutcome.Missed)
+	due := s.dueSpan(c.MissedMs, schedule.Missed)
 	r.Add(due)
 	for _, ms := range c.EarlierMs {
 		r.Put(ms, due.Rule)
@@ -179,8 +179,8 @@ func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSched
 		r.Put(c.RunMs, due.Rule)
 	}
 	// The step lists only the latest uncertain times, so a span covers the earlier ones.
-	if len(c.UncertainMs) >= MaxRuns {
-		r.Add(s.dueSpan(c.UncertainMs[0]-1, scheduleoutcome.Uncertain))
+	if len(c.UncertainMs) >= schedule.MaxRuns {
+		r.Add(s.dueSpan(c.UncertainMs[0]-1, schedule.Uncertain))
 	}
 	for _, ms := range c.UncertainMs {
 		switch {
@@ -194,26 +194,26 @@ func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSched
 }
 
 // pauseFrom returns the open span of a pause that begins at ms, or after the last handled time if that is later.
-func (s *Schedule) pauseFrom(ms int64) scheduleoutcome.Span {
-	return scheduleoutcome.Span{
-		Rule: s.rule(), FromMs: max(ms, s.HandledMs+1), PhaseMs: s.PhaseMs, Outcome: scheduleoutcome.Paused,
+func (s *Schedule) pauseFrom(ms int64) schedule.Span {
+	return schedule.Span{
+		Rule: s.rule(), FromMs: max(ms, s.HandledMs+1), PhaseMs: s.PhaseMs, Outcome: schedule.Paused,
 	}
 }
 
 // recordRevision begins or ends the span of a pause, according to a user's change from old to s.
-func recordRevision(r *scheduleoutcome.Record, old, s *Schedule) {
+func recordRevision(r *schedule.Record, old, s *Schedule) {
 	atMs := cmp.Or(s.SinceMs, s.ChangedMs)
 	switch {
 	case s.Paused && !old.Paused:
 		oldAtMs := cmp.Or(old.SinceMs, old.ChangedMs)
 		r.Pause = s.pauseFrom(cmp.Or(old.NextMs, oldAtMs+1))
 		if old.Restored {
-			r.Pause.Outcome = scheduleoutcome.Uncertain
+			r.Pause.Outcome = schedule.Uncertain
 		}
 		if old.Former != nil {
 			r.Add(old.dueSpan(old.SinceMs, r.Pause.Outcome))
 		}
-		r.SplitPause(atMs, scheduleoutcome.Paused)
+		r.SplitPause(atMs, schedule.Paused)
 	case !s.Paused:
 		r.EndPause(atMs)
 	// The schedule stays paused, but a span has only one rule.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // This file turns a schedule's pending times into drivers, follows those runs to their end, and deletes old ones. A time
@@ -39,7 +39,7 @@ func (t *trees) runsWhere(s *Schedule, match func(*Driver) bool) (runs []*Driver
 
 // liveRuns describes a schedule's runs that have not ended.
 type liveRuns struct {
-	regular int       // the number of runs of the kind RunRegular
+	regular int       // the number of runs of the kind fsmpb.RunRegular
 	extra   int       // the number of reruns and backfill runs that are not held
 	held    []*Driver // see Run.Held
 	queued  []*Driver // the runs counted in extra that can give way; see canGiveWay
@@ -57,7 +57,7 @@ func (t *txn) liveRuns(s *Schedule) (live liveRuns) {
 			continue
 		case d.Run.Held:
 			live.held = append(live.held, d)
-		case d.Run.Kind == RunRegular:
+		case d.Run.Kind == fsmpb.RunRegular:
 			live.regular++
 		default:
 			live.extra++
@@ -65,7 +65,7 @@ func (t *txn) liveRuns(s *Schedule) (live liveRuns) {
 				live.queued = append(live.queued, d)
 			}
 		}
-		live.backfillQueued = live.backfillQueued || (d.Run.Kind == RunBackfill && d.State == DriverQueued)
+		live.backfillQueued = live.backfillQueued || (d.Run.Kind == fsmpb.RunBackfill && d.State == DriverQueued)
 	}
 	return live
 }
@@ -87,32 +87,32 @@ func (t *txn) handleDueRun(name string, ms int64) {
 		return
 	}
 	// If only other kinds of runs have delayed the queued time, it stays due, and makes way for the new one.
-	delayed := s.CountWaiting(WaitDelayed)
-	if live.regular == 0 && live.extra > 0 && delayed < MaxRuns {
+	delayed := s.CountWaiting(fsmpb.WaitDelayed)
+	if live.regular == 0 && live.extra > 0 && delayed < schedule.MaxRuns {
 		next.delayQueued()
 	}
-	overlapForbidden := s.Overlap == OverlapForbid && (next.queuedMs() != 0 || live.regular > 0)
-	alreadyQueued := s.Overlap == OverlapQueue && next.queuedMs() != 0
-	tooManyWaiting := live.regular+s.CountWaiting(WaitRequested) >= MaxRuns
-	tooManyDelayed := s.Overlap == OverlapAllow && live.regular+delayed >= MaxRuns
+	overlapForbidden := s.Overlap == schedule.OverlapForbid && (next.queuedMs() != 0 || live.regular > 0)
+	alreadyQueued := s.Overlap == schedule.OverlapQueue && next.queuedMs() != 0
+	tooManyWaiting := live.regular+s.CountWaiting(fsmpb.WaitRequested) >= schedule.MaxRuns
+	tooManyDelayed := s.Overlap == schedule.OverlapAllow && live.regular+delayed >= schedule.MaxRuns
 	switch {
 	case overlapForbidden || alreadyQueued || tooManyWaiting || tooManyDelayed:
 		t.skipRuns(&next, ms)
-	case s.Overlap == OverlapAllow && t.set >= commandset.ScheduleRunsSince:
-		next.addWaiting(WaitDelayed, ms)
-	case s.Overlap == OverlapAllow:
-		next.addWaiting(WaitRequested, ms)
+	case s.Overlap == schedule.OverlapAllow && t.set >= commandset.ScheduleRunsSince:
+		next.addWaiting(fsmpb.WaitDelayed, ms)
+	case s.Overlap == schedule.OverlapAllow:
+		next.addWaiting(fsmpb.WaitRequested, ms)
 	default:
 		// Only one time is queued, so the new one displaces any earlier one.
-		t.skipWaiting(&next, WaitQueued)
-		next.addWaiting(WaitQueued, ms)
+		t.skipWaiting(&next, fsmpb.WaitQueued)
+		next.addWaiting(fsmpb.WaitQueued, ms)
 	}
 	t.setSchedule(&next)
-	if s.Overlap != OverlapReplace {
+	if s.Overlap != schedule.OverlapReplace {
 		return
 	}
 	for _, id := range s.Runs { // the new run starts when the last of these ends
-		if d, found := t.records.driver(id); found && d.Run.Kind == RunRegular {
+		if d, found := t.records.driver(id); found && d.Run.Kind == fsmpb.RunRegular {
 			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: "replaced by the next run of schedule " + name})
 		}
 	}
@@ -125,17 +125,17 @@ func (t *txn) skipRuns(s *Schedule, timesMs ...int64) {
 	}
 	s.Skipped += uint64(len(timesMs))
 	s.MissedMs = max(s.MissedMs, slices.Max(timesMs))
-	t.notifyRuns(s, NoticeScheduleSkipped, uint64(len(timesMs)), slices.Max(timesMs))
-	t.updateOutcomes(s, func(r *scheduleoutcome.Record) {
+	t.notifyRuns(s, fsmpb.NoticeScheduleSkipped, uint64(len(timesMs)), slices.Max(timesMs))
+	t.updateOutcomes(s, func(r *schedule.Record) {
 		for _, ms := range timesMs {
-			e := r.Put(ms, scheduleoutcome.Rule{})
-			e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Skipped)
+			e := r.Put(ms, schedule.Rule{})
+			e.Outcome = cmp.Or(e.Outcome, schedule.Skipped)
 		}
 	})
 }
 
-// skipWaiting skips the times that wait for a reason in s, a modifiable copy. They leave the list last, because what
-// updateOutcomes trims depends on it.
+// skipWaiting skips the times that wait for a reason in s, a modifiable copy. It removes them from s.Waiting only afterward,
+// because that list decides which outcomes updateOutcomes may trim.
 func (t *txn) skipWaiting(s *Schedule, reason WaitReason) {
 	t.skipRuns(s, s.WaitingMs(reason)...)
 	s.takeWaiting(reason)
@@ -165,15 +165,16 @@ func (t *txn) startRuns(name string) (firstID string) {
 			return firstID
 		}
 		next, live := *s, t.liveRuns(s)
-		noOverlap := s.Overlap == OverlapAllow || live.regular+live.extra == 0
+		noOverlap := s.Overlap == schedule.OverlapAllow || live.regular+live.extra == 0
 		first := s.firstWaiting()
 		// The backlog outlasts a refusal by the queue; see startBacklogs.
-		if s.Overlap == OverlapQueueAll && first.Reason == WaitDelayed && t.records.checkAccess(s.Driver.Queue, s.Driver.User) != nil {
+		if s.Overlap == schedule.OverlapQueueAll && first.Reason == fsmpb.WaitDelayed &&
+			t.records.checkAccess(s.Driver.Queue, s.Driver.User) != nil {
 			first.Ms = 0
 		}
 		ms, kind := first.Ms, first.kind()
 		// A regular run overtakes the live runs if they are all of other kinds, and none of them has a task.
-		overtakes := !noOverlap && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued)
+		overtakes := !noOverlap && ms != 0 && kind == fsmpb.RunRegular && live.regular == 0 && live.extra == len(live.queued)
 		if overtakes && !gaveWay && t.admit(s.group()) == nil {
 			for _, d := range live.queued { // they give way, because they may never be launched
 				t.setHeld(d, true)
@@ -181,12 +182,12 @@ func (t *txn) startRuns(name string) (firstID string) {
 			gaveWay = true
 			continue
 		}
-		ready := noOverlap && ms != 0 && (kind == RunRegular || !live.backfillQueued)
+		ready := noOverlap && ms != 0 && (kind == fsmpb.RunRegular || !live.backfillQueued)
 		next.Blocked = (ready || overtakes) && t.admit(s.group()) != nil
-		releasable := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.HoldsBackfill() })
+		releasable := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != fsmpb.RunBackfill || !s.HoldsBackfill() })
 		switch {
 		// A held run goes next, unless a regular run can be submitted now.
-		case noOverlap && releasable >= 0 && (!ready || next.Blocked || kind != RunRegular):
+		case noOverlap && releasable >= 0 && (!ready || next.Blocked || kind != fsmpb.RunRegular):
 			t.setHeld(live.held[releasable], false)
 			continue
 		case !ready || next.Blocked:
@@ -199,13 +200,13 @@ func (t *txn) startRuns(name string) (firstID string) {
 		// One request can start several runs, but an Origin must identify a single record.
 		t.origin = Origin{}
 		switch r := t.submit(t.submissionOf(s, s.Driver, ms), t.runOf(s, ms, kind)); {
-		case Code(r.Code) == CodeForbidden && kind == RunBackfill:
+		case Code(r.Code) == CodeForbidden && kind == fsmpb.RunBackfill:
 			next.Backfill = next.Backfill.afterRefusal(ms)
-			t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
+			t.updateOutcomes(&next, func(r *schedule.Record) {
 				s.Backfill.recordRule(r, ms)
-				e := r.Put(ms, scheduleoutcome.Rule{})
-				e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Failed)
-				e.Flags |= scheduleoutcome.BackfillFailed
+				e := r.Put(ms, schedule.Rule{})
+				e.Outcome = cmp.Or(e.Outcome, schedule.Failed)
+				e.Flags |= schedule.BackfillFailed
 			})
 		case r.DriverId == "":
 			t.skipRefused(&next, ms)
@@ -217,9 +218,9 @@ func (t *txn) startRuns(name string) (firstID string) {
 	}
 }
 
-// startBacklogs continues the schedules with OverlapQueueAll that have waiting times, after a change of who may use a queue.
+// startBacklogs continues the schedules with schedule.OverlapQueueAll that have waiting times, after a change of who may use a queue.
 func (t *txn) startBacklogs() {
-	waits := func(s *Schedule) bool { return s.Overlap == OverlapQueueAll && len(s.Waiting) > 0 }
+	waits := func(s *Schedule) bool { return s.Overlap == schedule.OverlapQueueAll && len(s.Waiting) > 0 }
 	for _, s := range valuesWhere(t.records.schedules, waits) {
 		t.startRuns(s.Name)
 	}
@@ -301,8 +302,8 @@ func (t *trees) firstBlockedIn(k groupKey) (first *Schedule) {
 func (t *txn) runOf(s *Schedule, ms int64, kind RunKind) Run {
 	run := Run{Schedule: s.Name, TimeMs: ms, Kind: kind}
 	if t.set >= commandset.ScheduleRunsSince {
-		rule := cmp.Or(scheduleoutcome.Decode(s.Outcomes).Rule(ms), s.rule())
-		if requested, found := s.Backfill.ruleFor(ms); found && kind == RunBackfill {
+		rule := cmp.Or(schedule.DecodeRecord(s.Outcomes).Rule(ms), s.rule())
+		if requested, found := s.Backfill.ruleFor(ms); found && kind == fsmpb.RunBackfill {
 			rule = requested
 		}
 		run.Cron, run.Timezone = rule.Cron, rule.Timezone
@@ -336,13 +337,13 @@ func cloneSubmission(c *fsmpb.SubmitDriver) *fsmpb.SubmitDriver {
 	return clone
 }
 
-// rerun submits c as a run of the kind RunAgain, for a time that is not due now. Unlike a pending time, the run gets
+// rerun submits c as a run of the kind fsmpb.RunAgain, for a time that is not due now. Unlike a pending time, the run gets
 // its driver at once, which is held until startRuns releases it.
 func (t *txn) rerun(s *Schedule, c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
-	if live := t.liveRuns(s); live.extra+len(live.held) >= MaxRuns {
-		return refuse(CodeConflict, "the schedule '%s' has %d runs in progress already; wait for some, or kill them", s.Name, MaxRuns)
+	if live := t.liveRuns(s); live.extra+len(live.held) >= schedule.MaxRuns {
+		return refuse(CodeConflict, "the schedule '%s' has %d runs in progress already; wait for some, or kill them", s.Name, schedule.MaxRuns)
 	}
-	run.Kind, run.Held = RunAgain, true
+	run.Kind, run.Held = fsmpb.RunAgain, true
 	r := t.submit(t.submissionOf(s, c, run.TimeMs), run)
 	if r.DriverId == "" {
 		return r
@@ -350,7 +351,7 @@ func (t *txn) rerun(s *Schedule, c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
 	next := *s
 	next.Runs = append(slices.Clip(s.Runs), r.DriverId)
 	next.setUncertain(without(next.uncertain(), run.TimeMs))
-	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Put(run.TimeMs, run.rule()).Flags &^= scheduleoutcome.Undecided })
+	t.updateOutcomes(&next, func(r *schedule.Record) { r.Put(run.TimeMs, run.rule()).Flags &^= schedule.Undecided })
 	t.setSchedule(&next)
 	t.startRuns(s.Name)
 	return r
@@ -394,7 +395,7 @@ func (t *txn) recordRunOutcome(next, s *Schedule, d *Driver) {
 	if t.set >= commandset.ScheduleRunsSince {
 		next.Backfill = next.Backfill.afterRun(d)
 	}
-	t.updateOutcomes(next, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(next, func(r *schedule.Record) {
 		recordEnd(r, s, d)
 		if t.set >= commandset.PeriodBackfillSince && replacesRule(d) {
 			r.SetRule(d.Run.TimeMs, d.Run.rule())
@@ -408,10 +409,10 @@ func (t *txn) updateFailures(s *Schedule, d *Driver) {
 	switch {
 	case d.Failed():
 		s.Failures++
-		if d.Run.Kind != RunBackfill {
+		if d.Run.Kind != fsmpb.RunBackfill {
 			s.FailedRun, s.FailedForMs = d.ID, d.Run.TimeMs
 		}
-	case d.State == DriverFinished && (d.Run.Kind == RunRegular || d.Run.TimeMs == s.FailedForMs):
+	case d.State == DriverFinished && (d.Run.Kind == fsmpb.RunRegular || d.Run.TimeMs == s.FailedForMs):
 		s.FailedRun, s.FailedForMs = "", 0
 	}
 }

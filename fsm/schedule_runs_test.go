@@ -6,8 +6,9 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // blockedCases has the ways in which the queue can be full for many users at once.
@@ -27,10 +28,10 @@ func withBlockedUsers(t testing.TB, users int, quotas []*Quota) *node {
 	}
 	n.fill("", "ann")
 	for i := range users {
-		s := newSchedule(fmt.Sprint("user", i), OverlapAllow)
+		s := newSchedule(fmt.Sprint("user", i), schedule.OverlapAllow)
 		s.Driver.User = s.Name
-		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-		n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}})
+		n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}})
 	}
 	return n
 }
@@ -41,7 +42,7 @@ func (n *node) makeRoom() {
 	n.kill(first.ID)
 	started, _ := n.s.records.waiting.Max()
 	n.now++
-	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: started.Run.Schedule, TimesMs: []int64{n.now}})
+	n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: started.Run.Schedule, TimesMs: []int64{n.now}})
 }
 
 func BenchmarkBlockedSchedules(b *testing.B) {
@@ -115,7 +116,7 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 			Cores: float64(1 + random.IntN(2)), MemMib: 1024, ExecutorCores: float64(2 * random.IntN(2)),
 		}
 	}
-	chosen, entries := 0, slow.Sample(4000, 10_000)
+	chosen, entries := 0, testutil.Sample(4000, 10_000)
 	for range entries {
 		name, v := fmt.Sprint("s", random.IntN(30)), n.s.View()
 		var queued []*Driver
@@ -143,7 +144,7 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 				n.s.records.resetAllowances(allowanceRules{})
 			}
 		case step < 10:
-			c := &fsmpb.SetSchedule{Schedule: newSchedule(name, oneOf(OverlapAllow, OverlapQueue))}
+			c := &fsmpb.SetSchedule{Schedule: newSchedule(name, oneOf(schedule.OverlapAllow, schedule.OverlapQueue))}
 			c.Schedule.Driver = submission()
 			if old, found := v.Schedule(name); found {
 				c.Revision = old.Revision
@@ -163,7 +164,7 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 			n.tryLaunch(queued[random.IntN(len(queued))].ID)
 		default:
 			if id, _, found := v.records.active.GetAt(random.IntN(3)); found {
-				n.status(id, TaskFinished)
+				n.status(id, fsmpb.TaskFinished)
 			}
 		}
 		if s := naiveFirstUnblocked(&txn{State: n.s, set: n.set}); s != nil {
@@ -199,20 +200,21 @@ func TestABackfillGivesWayToARunThatThenFindsNoRoom(t *testing.T) {
 	n.quota(&Quota{User: AnyUser, Running: 1})
 	task := n.launch(n.submit(submittedBy("eve")))
 	n.submit(submittedBy("eve"))
-	s := newSchedule("nightly", OverlapQueue)
+	s := newSchedule("nightly", schedule.OverlapQueue)
 	s.Driver.User = "bob"
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-	n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "nightly", Revision: n.schedule("nightly").Revision, NextMs: n.now + minuteMs})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(fsmpb.NumberAdvanceSchedule,
+		&fsmpb.AdvanceSchedule{Name: "nightly", Revision: n.schedule("nightly").Revision, NextMs: n.now + minuteMs})
 	backfill := n.backfill("nightly", 1).DriverId
 	n.submit(submittedBy("ann"))
-	n.status(task, TaskFinished)
+	n.status(task, fsmpb.TaskFinished)
 
 	if run := n.advance("nightly"); run != "" {
 		t.Fatalf("%s was submitted to a full queue", run)
 	}
 	due := n.schedule("nightly").queuedMs()
 	for _, d := range n.launchable() { // this fails for a backfill that is still held
-		n.status(n.launch(d.ID), TaskFinished)
+		n.status(n.launch(d.ID), fsmpb.TaskFinished)
 	}
 	if d, _ := n.s.Driver(backfill); d.State != DriverFinished {
 		t.Errorf("the backfill's run is %s, want %s", d.State, DriverFinished)
@@ -230,29 +232,29 @@ func TestNoScheduleStallsInAFullQueueWithLimits(t *testing.T) {
 		n, names := subscribed(t), []string{"ann", "bob"}
 		n.policy(func(p *Policy) { p.MaxDrivers = 1 + dice.Int32N(3) })
 		for _, name := range names {
-			s := newSchedule(name, one(Overlaps...))
+			s := newSchedule(name, one(schedule.Overlaps...))
 			s.Driver.User = name
-			n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-			n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: n.schedule(name).Revision, NextMs: n.now + minuteMs})
+			n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+			n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: n.schedule(name).Revision, NextMs: n.now + minuteMs})
 		}
 		for step := range int64(100) {
 			switch name := one(names...); dice.IntN(6) {
 			case 0:
 				n.quota(&Quota{User: one("ann", "bob", "eve", AnyUser), Running: dice.Uint32N(2)})
 			case 1:
-				n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", User: one("ann", "eve", ""), Cores: 1, MemMib: 1024})
+				n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", User: one("ann", "eve", ""), Cores: 1, MemMib: 1024})
 			case 2:
-				n.do(NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{step + 1}, Kind: string(RunBackfill)})
+				n.do(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{step + 1}, Kind: string(fsmpb.RunBackfill)})
 			case 3:
-				n.do(NumberAdvanceSchedule, n.due(name))
+				n.do(fsmpb.NumberAdvanceSchedule, n.due(name))
 			default:
 				if queued := n.launchable(); len(queued) > 0 {
-					n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: queued[dice.IntN(len(queued))].ID})
+					n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: queued[dice.IntN(len(queued))].ID})
 				}
 			}
 		}
 		for queued := n.launchable(); len(queued) > 0; queued = n.launchable() {
-			n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: queued[0].ID})
+			n.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: queued[0].ID})
 		}
 		for _, name := range names {
 			ms := n.schedule(name).firstWaiting().Ms
@@ -272,7 +274,7 @@ func TestNoScheduleStallsInAFullQueueWithLimits(t *testing.T) {
 func waitingBehindQueuedRun(t *testing.T, start func(*node) string) (n *node, ahead, other string) {
 	n = subscribed(t)
 	n.policy(func(p *Policy) { p.MaxDrivers = 2 })
-	n.scheduled("nightly", OverlapQueue)
+	n.scheduled("nightly", schedule.OverlapQueue)
 	ahead, other = start(n), n.submit(submittedBy("ann"))
 	if run := n.advance("nightly"); run != "" {
 		t.Fatalf("%s was submitted to a full queue", run)
@@ -282,17 +284,17 @@ func waitingBehindQueuedRun(t *testing.T, start func(*node) string) (n *node, ah
 
 // extraRuns submits a run of each kind that gives way.
 var extraRuns = map[RunKind]func(*node) string{
-	RunBackfill: func(n *node) string { return n.backfill("nightly", 1).DriverId },
-	RunAgain: func(n *node) string {
+	fsmpb.RunBackfill: func(n *node) string { return n.backfill("nightly", 1).DriverId },
+	fsmpb.RunAgain: func(n *node) string {
 		run := n.advance("nightly")
-		n.status(n.launch(run), TaskFailed)
+		n.status(n.launch(run), fsmpb.TaskFailed)
 		return n.resubmit(run)
 	},
 }
 
 func (n *node) wantGivenWay(ahead string) {
 	n.t.Helper()
-	if runs := n.launchable(); len(runs) != 1 || runs[0].Run.Kind != RunRegular || !n.driver(ahead).Run.Held {
+	if runs := n.launchable(); len(runs) != 1 || runs[0].Run.Kind != fsmpb.RunRegular || !n.driver(ahead).Run.Held {
 		n.t.Errorf("%s has not given way: %+v, want it held, and only a regular run launchable", ahead, n.schedule("nightly"))
 	}
 }
@@ -322,17 +324,17 @@ func TestARunThatIsQueuedAgainGivesWay(t *testing.T) {
 			}
 			n.policy(func(p *Policy) { p.MaxDrivers = 2 })
 			n.kill(other)
-			n.status(task, TaskDropped)
+			n.status(task, fsmpb.TaskDropped)
 			n.wantGivenWay(ahead)
 		})
 	}
 }
 
 func TestAManualRunOfAPausedScheduleLeavesItsDelayedTimes(t *testing.T) {
-	s := &Schedule{Paused: true, Waiting: []WaitingTime{{1000, WaitDelayed}, {2001, WaitRequested}}}
+	s := &Schedule{Paused: true, Waiting: []WaitingTime{{1000, fsmpb.WaitDelayed}, {2001, fsmpb.WaitRequested}}}
 	assert.Equal(t, "the time that runs", s.firstWaiting().Ms, 2001)
 	s.dropWaiting(s.firstWaiting())
-	assert.Elements(t, "waiting", s.Waiting, []WaitingTime{{1000, WaitDelayed}})
+	assert.Elements(t, "waiting", s.Waiting, []WaitingTime{{1000, fsmpb.WaitDelayed}})
 }
 
 func TestManyBlockedSchedulesStartOverSeveralEntries(t *testing.T) {
@@ -352,10 +354,10 @@ func TestBlockedRunsOfASeparateQueueStartInTheOrderOfTheirTimes(t *testing.T) {
 		n.quota(&Quota{Queue: "etl", GuaranteedCores: 1, TotalCores: 2})
 		n.policy(func(p *Policy) { p.MaxDrivers = 0 })
 		for i, name := range order {
-			s := newSchedule(name, OverlapAllow)
+			s := newSchedule(name, schedule.OverlapAllow)
 			s.Driver.Queue, s.Driver.Cores = "etl", map[string]float64{"small": 1, "large": 4}[name]
-			n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-			n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{startMs + int64(i)}})
+			n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+			n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{startMs + int64(i)}})
 		}
 		n.policy(func(p *Policy) { p.MaxDrivers = 1 })
 		var started []string

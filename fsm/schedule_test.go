@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -33,8 +34,8 @@ func (n *node) schedule(name string) *Schedule {
 // scheduled creates a schedule whose first time is a minute away.
 func (n *node) scheduled(name, overlap string) {
 	n.t.Helper()
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule(name, overlap)})
-	n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: n.schedule(name).Revision, NextMs: n.now + minuteMs})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule(name, overlap)})
+	n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: n.schedule(name).Revision, NextMs: n.now + minuteMs})
 }
 
 // due is what a leader writes when the next time has come.
@@ -47,24 +48,24 @@ func (n *node) due(name string) *fsmpb.AdvanceSchedule {
 
 func (n *node) advance(name string) (run string) {
 	n.t.Helper()
-	return n.ok(NumberAdvanceSchedule, n.due(name)).DriverId
+	return n.ok(fsmpb.NumberAdvanceSchedule, n.due(name)).DriverId
 }
 
 // smallSchedules adds a schedule with runs, and one whose run waits for room.
 func smallSchedules(n *node) {
-	n.scheduled("nightly", OverlapQueue)
-	n.status(n.launch(n.advance("nightly")), TaskFinished)
+	n.scheduled("nightly", schedule.OverlapQueue)
+	n.status(n.launch(n.advance("nightly")), fsmpb.TaskFinished)
 	n.advance("nightly")
 	n.advance("nightly") // waits
-	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{1, 2}, User: "bob"})
+	n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{1, 2}, User: "bob"})
 	smallBackfills(n)
-	n.scheduled("crowded", OverlapForbid)
+	n.scheduled("crowded", schedule.OverlapForbid)
 	n.policy(func(p *Policy) { p.MaxDrivers = 0 })
 	n.advance("crowded")
-	n.scheduled("paused", OverlapAllow)
-	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "paused", Paused: true, Note: "holidays", User: "eve"})
-	n.scheduled("deleted", OverlapReplace)
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "deleted"})
+	n.scheduled("paused", schedule.OverlapAllow)
+	n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "paused", Paused: true, Note: "holidays", User: "eve"})
+	n.scheduled("deleted", schedule.OverlapReplace)
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "deleted"})
 }
 
 func checkSchedules(t fataler, v *View) {
@@ -103,16 +104,16 @@ func checkSchedules(t fataler, v *View) {
 
 func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("nightly", OverlapForbid)
+	n.scheduled("nightly", schedule.OverlapForbid)
 	due := n.due("nightly")
-	id := n.ok(NumberAdvanceSchedule, due).DriverId
+	id := n.ok(fsmpb.NumberAdvanceSchedule, due).DriverId
 	d := n.driver(id)
 	if !strings.HasPrefix(id, "nightly-20231114T221420Z-") || d.State != DriverQueued || d.Run != (Run{Schedule: "nightly", TimeMs: due.RunMs, Cron: "* * * * *", Timezone: "UTC"}) || d.Name != "job" {
 		t.Errorf("%s is %s with the name %q and the run %+v, want nightly-20231114T221420Z-…, QUEUED, job and the regular run for %d",
 			id, d.State, d.Name, d.Run, due.RunMs)
 	}
 	// The next leader has not seen the outcome, or an old one is late.
-	wantCode(t, n.do(NumberAdvanceSchedule, due).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberAdvanceSchedule, due).Code, CodeConflict)
 	for what, change := range map[string]func(*fsmpb.AdvanceSchedule){
 		"another time":     func(c *fsmpb.AdvanceSchedule) { c.DueMs++ },
 		"another revision": func(c *fsmpb.AdvanceSchedule) { c.Revision-- },
@@ -120,13 +121,13 @@ func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {
 	} {
 		c := n.due("nightly")
 		change(c)
-		if code := Code(n.do(NumberAdvanceSchedule, c).Code); code != CodeConflict {
+		if code := Code(n.do(fsmpb.NumberAdvanceSchedule, c).Code); code != CodeConflict {
 			t.Errorf("%s: %s, want %v", what, code, CodeConflict)
 		}
 	}
 	back := n.due("nightly")
 	back.NextMs = back.DueMs
-	wantCode(t, n.do(NumberAdvanceSchedule, back).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberAdvanceSchedule, back).Code, CodeMalformed)
 	c := n.s.Counts()
 	assert.Equal(t, "Waiting", c.Waiting, 1)
 }
@@ -139,10 +140,13 @@ func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
 		afterEndOfFirst []DriverState
 	}
 	for overlap, want := range map[string]outcome{
-		OverlapForbid:  {runs: []DriverState{DriverRunning}, skipped: 2, afterEndOfFirst: []DriverState{DriverFinished}},
-		OverlapQueue:   {runs: []DriverState{DriverRunning}, skipped: 1, queued: true, afterEndOfFirst: []DriverState{DriverFinished, DriverQueued}},
-		OverlapReplace: {runs: []DriverState{DriverKilling}, skipped: 1, queued: true, afterEndOfFirst: []DriverState{DriverFinished, DriverQueued}},
-		OverlapAllow:   {runs: []DriverState{DriverRunning, DriverQueued, DriverQueued}, afterEndOfFirst: []DriverState{DriverFinished, DriverQueued, DriverQueued}},
+		schedule.OverlapForbid: {runs: []DriverState{DriverRunning}, skipped: 2, afterEndOfFirst: []DriverState{DriverFinished}},
+		schedule.OverlapQueue: {runs: []DriverState{DriverRunning}, skipped: 1, queued: true,
+			afterEndOfFirst: []DriverState{DriverFinished, DriverQueued}},
+		schedule.OverlapReplace: {runs: []DriverState{DriverKilling}, skipped: 1, queued: true,
+			afterEndOfFirst: []DriverState{DriverFinished, DriverQueued}},
+		schedule.OverlapAllow: {runs: []DriverState{DriverRunning, DriverQueued, DriverQueued},
+			afterEndOfFirst: []DriverState{DriverFinished, DriverQueued, DriverQueued}},
 	} {
 		t.Run(overlap, func(t *testing.T) {
 			n := subscribed(t)
@@ -154,7 +158,7 @@ func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
 				return out
 			}
 			first := n.launch(n.advance("s"))
-			n.status(first, TaskRunning)
+			n.status(first, fsmpb.TaskRunning)
 			n.advance("s")
 			n.advance("s")
 			s := n.schedule("s")
@@ -162,7 +166,7 @@ func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
 			assert.Equal(t, "Skipped", s.Skipped, want.skipped)
 			assert.Equal(t, "QueuedMs != 0", s.queuedMs() != 0, want.queued)
 			checkInvariants(t, n.s)
-			n.status(first, TaskFinished)
+			n.status(first, fsmpb.TaskFinished)
 			s = n.schedule("s")
 			assert.Elements(t, "states of the runs", states(), want.afterEndOfFirst)
 			assert.Equal(t, "SuccessMs", s.SuccessMs, n.now)
@@ -174,12 +178,12 @@ func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
 // A retrying driver is not over either.
 func TestARetryingRunCountsAsAnOverlap(t *testing.T) {
 	n := subscribed(t)
-	c := newSchedule("s", OverlapForbid)
+	c := newSchedule("s", schedule.OverlapForbid)
 	c.Driver.Supervise = true
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c})
-	n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + 1})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c})
+	n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + 1})
 	run := n.advance("s")
-	n.status(n.launch(run), TaskFailed)
+	n.status(n.launch(run), fsmpb.TaskFailed)
 	wantState(t, n.driver(run), DriverRetrying)
 	second := n.advance("s")
 	assert.Equal(t, "second run", second, "")
@@ -191,7 +195,7 @@ func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
 	n.policy(func(p *Policy) { p.MaxDrivers = 20 })
 	const schedules = 100
 	for i := range schedules {
-		n.scheduled(fmt.Sprintf("s%02d", i), OverlapForbid)
+		n.scheduled(fmt.Sprintf("s%02d", i), schedule.OverlapForbid)
 	}
 	for i := range schedules {
 		n.advance(fmt.Sprintf("s%02d", i))
@@ -208,7 +212,7 @@ func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
 			break
 		}
 		runs[next.Run.Schedule]++
-		n.status(n.launch(next.ID), TaskFinished)
+		n.status(n.launch(next.ID), fsmpb.TaskFinished)
 	}
 	for i := range schedules {
 		if name := fmt.Sprintf("s%02d", i); runs[name] != 1 || n.schedule(name).Skipped != 0 {
@@ -219,13 +223,13 @@ func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
 
 func TestAChangeOfAScheduleStartsNothing(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	run := n.advance("s")
 	read := n.schedule("s")
 	change := func(revision uint64, edit func(*fsmpb.Schedule)) Code {
-		c := newSchedule("s", OverlapForbid)
+		c := newSchedule("s", schedule.OverlapForbid)
 		edit(c)
-		return Code(n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c, Revision: revision}).Code)
+		return Code(n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c, Revision: revision}).Code)
 	}
 	other := func(c *fsmpb.Schedule) { c.Driver.Spec = []byte{2} }
 	if code := change(0, func(*fsmpb.Schedule) {}); code != CodeUnchanged {
@@ -245,7 +249,7 @@ func TestAChangeOfAScheduleStartsNothing(t *testing.T) {
 	if code := change(read.Revision, func(*fsmpb.Schedule) {}); code != CodeConflict {
 		t.Errorf("with an outdated revision: %s, want %v", code, CodeConflict)
 	}
-	wantCode(t, n.do(NumberAdvanceSchedule, late).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberAdvanceSchedule, late).Code, CodeConflict)
 	if code := change(s.Revision, func(c *fsmpb.Schedule) { c.Cron = "0 1 * * *" }); code != CodeOK || n.schedule("s").NextMs != 0 {
 		t.Errorf("another expression: %s, next %d; want CodeOK and 0", code, n.schedule("s").NextMs)
 	}
@@ -255,13 +259,13 @@ func TestAChangeOfAScheduleStartsNothing(t *testing.T) {
 
 func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapQueue)
+	n.scheduled("s", schedule.OverlapQueue)
 	n.launch(n.advance("s"))
 	n.advance("s") // waits
 	late := n.due("s")
-	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: "holidays", User: "bob"})
-	wantCode(t, n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: "holidays"}).Code, CodeUnchanged)
-	wantCode(t, n.do(NumberAdvanceSchedule, late).Code, CodeConflict)
+	n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: "holidays", User: "bob"})
+	wantCode(t, n.do(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: "holidays"}).Code, CodeUnchanged)
+	wantCode(t, n.do(fsmpb.NumberAdvanceSchedule, late).Code, CodeConflict)
 	s := n.schedule("s")
 	assert.Equal(t, "Paused", s.Paused, true)
 	assert.Equal(t, "Note", s.Note, "holidays")
@@ -270,14 +274,14 @@ func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
 	assert.Equal(t, "QueuedMs", s.queuedMs(), 0)
 	assert.Equal(t, "Skipped", s.Skipped, 1)
 	n.now += 30 * dayMs
-	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
+	n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
 	s = n.schedule("s")
 	assert.Equal(t, "Paused", s.Paused, false)
 	assert.Equal(t, "Note", s.Note, "")
 	assert.Equal(t, "NextMs", s.NextMs, 0)
 	assert.Equal(t, "ChangedMs", s.ChangedMs, n.now)
 	assert.Equal(t, "len(Runs)", len(s.Runs), 1)
-	wantCode(t, n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "other"}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "other"}).Code, CodeNotFound)
 }
 
 // Neither other people's drivers nor those of other schedules are forgotten for a frequent one.
@@ -285,12 +289,12 @@ func TestAScheduleKeepsItsOwnRuns(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 2 })
 	other := n.in(DriverFinished, false)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	var runs []string
 	for range 10 {
 		run := n.advance("s")
 		runs = append(runs, run)
-		n.status(n.launch(run), TaskFinished)
+		n.status(n.launch(run), fsmpb.TaskFinished)
 	}
 	if s := n.schedule("s"); !slices.Equal(s.Runs, runs[7:]) {
 		t.Errorf("the runs %v are kept, want %v", s.Runs, runs[7:])
@@ -302,8 +306,8 @@ func TestAScheduleKeepsItsOwnRuns(t *testing.T) {
 		t.Errorf("got %v, want %v", finished, want)
 	}
 	checkInvariants(t, n.s)
-	wantCode(t, n.do(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s", Revision: 1}).Code, CodeConflict)
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s", Revision: n.schedule("s").Revision})
+	wantCode(t, n.do(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s", Revision: 1}).Code, CodeConflict)
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s", Revision: n.schedule("s").Revision})
 	n.submit(nil)
 	if c := n.s.Counts(); c.Finished != 4 || n.s.View().records.endedRuns.Len() != 0 {
 		t.Errorf("after the deletion: %d finished drivers and %d ended runs, want 4 and 0", c.Finished, n.s.View().records.endedRuns.Len())
@@ -313,29 +317,29 @@ func TestAScheduleKeepsItsOwnRuns(t *testing.T) {
 
 func TestRequestedTimesRunOneAfterAnother(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	ask := func(times ...int64) *fsmpb.Result {
-		return n.do(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: times})
+		return n.do(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: times})
 	}
 	first := ask(1000, 2000).DriverId
 	if !strings.HasPrefix(first, "s-19700101T000001Z-") || n.s.Counts().Waiting != 1 {
 		t.Errorf("run %s with the counts %+v, want s-19700101T000001Z-… as the only one waiting", first, n.s.Counts())
 	}
-	n.status(n.launch(first), TaskFailed)
+	n.status(n.launch(first), fsmpb.TaskFailed)
 	s := n.schedule("s")
 	assert.Equal(t, "len(Runs)", len(s.Runs), 2)
-	assert.Equal(t, "len(WaitingMs)", s.CountWaiting(WaitRequested), 0)
+	assert.Equal(t, "len(WaitingMs)", s.CountWaiting(fsmpb.WaitRequested), 0)
 	wantCode(t, ask().Code, CodeMalformed)
 	wantCode(t, ask(0).Code, CodeMalformed)
 	wantCode(t, ask(-1).Code, CodeMalformed)
-	wantCode(t, ask(slices.Repeat([]int64{1}, MaxRuns)...).Code, CodeConflict)
-	wantCode(t, n.do(NumberRunSchedule, &fsmpb.RunSchedule{Name: "x", TimesMs: []int64{1}}).Code, CodeNotFound)
+	wantCode(t, ask(slices.Repeat([]int64{1}, schedule.MaxRuns)...).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "x", TimesMs: []int64{1}}).Code, CodeNotFound)
 }
 
 // An archive does not know which runs have happened since it was made.
 func TestAnUncertainTimeDoesNotRunAutomaticallyAfterARestore(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	archive, err := PrepareRestoreAt(strings.NewReader(string(snapshot(t, n.s))), Present{})
 	if err != nil {
 		t.Fatal(err)
@@ -354,7 +358,7 @@ func TestAnUncertainTimeDoesNotRunAutomaticallyAfterARestore(t *testing.T) {
 	if run := n.advance("s"); run == "" {
 		t.Error("the time after the uncertain one has no run, want one")
 	}
-	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
+	n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
 	if s := n.schedule("s"); s.DoubtfulMs != 0 || s.NextMs == 0 {
 		t.Errorf("DoubtfulMs = %d and NextMs = %d, want only NextMs set", s.DoubtfulMs, s.NextMs)
 	}
@@ -374,15 +378,16 @@ func TestInvalidSchedulesAreRefused(t *testing.T) {
 		"no driver":     func(c *fsmpb.Schedule) { c.Driver = nil },
 		"a driver's id": func(c *fsmpb.Schedule) { c.Driver.DriverId = "d" },
 	} {
-		c := newSchedule("s", OverlapForbid)
+		c := newSchedule("s", schedule.OverlapForbid)
 		edit(c)
-		if code := Code(n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c}).Code); code != CodeMalformed {
+		if code := Code(n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c}).Code); code != CodeMalformed {
 			t.Errorf("%s: %s, want %v", what, code, CodeMalformed)
 		}
 	}
-	wantCode(t, n.do(NumberSetSchedule, &fsmpb.SetSchedule{}).Code, CodeMalformed)
-	wantCode(t, n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule("s", OverlapForbid), Revision: 1}).Code, CodeConflict)
-	wantCode(t, n.do(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{}).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: newSchedule("s", schedule.OverlapForbid), Revision: 1}).Code,
+		CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"}).Code, CodeNotFound)
 }
 
 // Whatever people, leaders and Mesos do, no time has two runs.
@@ -390,31 +395,31 @@ func TestNoTimeHasTwoRuns(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.MaxDrivers = 2 })
-		for _, overlap := range Overlaps {
+		for _, overlap := range schedule.Overlaps {
 			n.scheduled(overlap, overlap)
 		}
 		seen := make(map[Run]string)
 		var late []*fsmpb.AdvanceSchedule
 		for range rapid.IntRange(1, 60).Draw(r, "steps") {
-			name := rapid.SampledFrom(Overlaps).Draw(r, "schedule")
+			name := rapid.SampledFrom(schedule.Overlaps).Draw(r, "schedule")
 			switch rapid.IntRange(0, 5).Draw(r, "step") {
 			case 0, 1:
 				if s := n.schedule(name); s.Paused || s.NextMs == 0 {
-					n.do(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: s.Revision, NextMs: n.now + minuteMs})
+					n.do(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: s.Revision, NextMs: n.now + minuteMs})
 					break
 				}
 				c := n.due(name)
 				late = append(late, c)
-				n.do(NumberAdvanceSchedule, c)
+				n.do(fsmpb.NumberAdvanceSchedule, c)
 			case 2:
 				if len(late) > 0 {
-					n.do(NumberAdvanceSchedule, rapid.SampledFrom(late).Draw(r, "late"))
+					n.do(fsmpb.NumberAdvanceSchedule, rapid.SampledFrom(late).Draw(r, "late"))
 				}
 			case 3:
-				n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: name, Paused: rapid.Bool().Draw(r, "pause")})
+				n.do(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: name, Paused: rapid.Bool().Draw(r, "pause")})
 			default:
 				n.s.View().Waiting(func(d *Driver) bool {
-					n.status(n.launch(d.ID), rapid.SampledFrom([]TaskState{TaskRunning, TaskFinished, TaskFailed}).Draw(r, "state"))
+					n.status(n.launch(d.ID), rapid.SampledFrom([]TaskState{fsmpb.TaskRunning, fsmpb.TaskFinished, fsmpb.TaskFailed}).Draw(r, "state"))
 					return false
 				})
 			}
@@ -433,31 +438,32 @@ func TestNoTimeHasTwoRuns(t *testing.T) {
 // Runs that are kept do not use up the room for new ones.
 func TestAScheduleWithAFullHistoryStillStartsRuns(t *testing.T) {
 	n := subscribed(t)
-	c := newSchedule("s", OverlapForbid)
-	c.Keep = MaxRuns
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c})
-	n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + minuteMs})
-	for range MaxRuns + 2 {
+	c := newSchedule("s", schedule.OverlapForbid)
+	c.Keep = schedule.MaxRuns
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c})
+	n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + minuteMs})
+	for range schedule.MaxRuns + 2 {
 		run := n.advance("s")
 		if run == "" {
 			t.Fatalf("there is no run after %d, want one for every time", len(n.schedule("s").Runs))
 		}
 		n.kill(run)
 	}
-	if run := n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{1}}).DriverId; run == "" || len(n.schedule("s").Runs) != MaxRuns+1 {
-		t.Errorf("started %q and has %d runs, want a new run and %d", run, len(n.schedule("s").Runs), MaxRuns+1)
+	if run := n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{1}}).DriverId; run == "" ||
+		len(n.schedule("s").Runs) != schedule.MaxRuns+1 {
+		t.Errorf("started %q and has %d runs, want a new run and %d", run, len(n.schedule("s").Runs), schedule.MaxRuns+1)
 	}
 }
 
 // A long run that outlasts later ones is the latest to end.
 func TestTheRunsThatEndedLastAreKept(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapAllow)
+	n.scheduled("s", schedule.OverlapAllow)
 	long := n.launch(n.advance("s"))
 	for range 4 {
-		n.status(n.launch(n.advance("s")), TaskFinished)
+		n.status(n.launch(n.advance("s")), fsmpb.TaskFinished)
 	}
-	n.status(long, TaskFinished)
+	n.status(long, fsmpb.TaskFinished)
 	wantState(t, n.driver(long), DriverFinished)
 	s := n.schedule("s")
 	assert.Equal(t, "len(Runs)", len(s.Runs), 3)
@@ -469,20 +475,20 @@ func (n *node) edit(atMs int64, change func(*fsmpb.Schedule)) {
 	n.t.Helper()
 	c := newSchedule("s", n.schedule("s").Overlap)
 	change(c)
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c, Revision: n.schedule("s").Revision, AtMs: atMs})
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c, Revision: n.schedule("s").Revision, AtMs: atMs})
 }
 
 func TestEachSettingOfAScheduleCanBeChangedOnItsOwn(t *testing.T) {
 	for want, change := range map[string]func(*fsmpb.Schedule){
 		"@daily UTC forbid 3 0 0":           func(c *fsmpb.Schedule) { c.Cron = "@daily" },
 		"* * * * * Asia/Tokyo forbid 3 0 0": func(c *fsmpb.Schedule) { c.Timezone = "Asia/Tokyo" },
-		"* * * * * UTC queue 3 0 0":         func(c *fsmpb.Schedule) { c.Overlap = OverlapQueue },
+		"* * * * * UTC queue 3 0 0":         func(c *fsmpb.Schedule) { c.Overlap = schedule.OverlapQueue },
 		"* * * * * UTC forbid 4 0 0":        func(c *fsmpb.Schedule) { c.Keep = 4 },
 		"* * * * * UTC forbid 3 5 0":        func(c *fsmpb.Schedule) { c.CatchUpMs = 5 },
 		"* * * * * UTC forbid 3 0 6":        func(c *fsmpb.Schedule) { c.JitterMs = 6 },
 	} {
 		n := subscribed(t)
-		n.scheduled("s", OverlapForbid)
+		n.scheduled("s", schedule.OverlapForbid)
 		n.edit(n.now, change)
 		s := n.schedule("s")
 		assert.Equal(t, "settings", fmt.Sprintf("%s %s %s %d %d %d", s.Cron, s.Timezone, s.Overlap, s.Keep, s.CatchUpMs, s.JitterMs), want)
@@ -491,12 +497,12 @@ func TestEachSettingOfAScheduleCanBeChangedOnItsOwn(t *testing.T) {
 
 func TestANewOverlapRuleAndALowerKeepApplyAtOnce(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapQueue)
+	n.scheduled("s", schedule.OverlapQueue)
 	n.kill(n.advance("s"))
 	n.kill(n.advance("s"))
 	n.launch(n.advance("s"))
 	n.advance("s")
-	n.edit(n.now, func(c *fsmpb.Schedule) { c.Overlap, c.Keep = OverlapAllow, 1 })
+	n.edit(n.now, func(c *fsmpb.Schedule) { c.Overlap, c.Keep = schedule.OverlapAllow, 1 })
 	assert.Equal(t, "queued runs", n.s.Counts().Waiting, 1)
 	assert.Equal(t, "finished runs", n.s.Counts().Finished, 1)
 }
@@ -510,12 +516,12 @@ func TestOnlyANewExpressionChangesThePhaseOfAnInterval(t *testing.T) {
 		"expression": {func(n *node) { n.edit(atMs, func(c *fsmpb.Schedule) { c.Cron = "@every 1h" }) }, startMs + 1000},
 		"zone":       {func(n *node) { n.edit(atMs, func(c *fsmpb.Schedule) { c.Timezone = "Asia/Tokyo" }) }, startMs + minuteMs},
 		"pause": {func(n *node) {
-			n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, AtMs: startMs})
-			n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", AtMs: atMs})
+			n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, AtMs: startMs})
+			n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", AtMs: atMs})
 		}, startMs + minuteMs},
 	} {
 		n := subscribed(t)
-		n.scheduled("s", OverlapForbid)
+		n.scheduled("s", schedule.OverlapForbid)
 		c.change(n)
 		s := n.schedule("s")
 		assert.Elements(t, name+": next, since and phase", []int64{s.NextMs, s.SinceMs, s.PhaseMs}, []int64{0, atMs, c.phaseMs})
@@ -525,12 +531,12 @@ func TestOnlyANewExpressionChangesThePhaseOfAnInterval(t *testing.T) {
 func TestTheFormerTimesOfAScheduleLastUntilItsNextStepOrAPause(t *testing.T) {
 	for name, end := range map[string]func(*node){
 		"step": func(n *node) {
-			n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + 1})
+			n.ok(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + 1})
 		},
 		"pause": func(n *node) { n.pause("s", true) },
 	} {
 		n := subscribed(t)
-		n.scheduled("s", OverlapForbid)
+		n.scheduled("s", schedule.OverlapForbid)
 		for _, cron := range []string{"@daily", "@weekly"} {
 			n.edit(n.now, func(c *fsmpb.Schedule) { c.Cron, c.Timezone = cron, "Asia/Tokyo" })
 		}
@@ -543,12 +549,12 @@ func TestTheFormerTimesOfAScheduleLastUntilItsNextStepOrAPause(t *testing.T) {
 
 func TestMissedRunsAddUp(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapAllow)
+	n.scheduled("s", schedule.OverlapAllow)
 	for _, missed := range []uint64{2, 3} {
 		c := n.due("s")
 		c.Missed, c.MissedMs = missed, c.RunMs
 		c.RunMs = 0
-		n.ok(NumberAdvanceSchedule, c)
+		n.ok(fsmpb.NumberAdvanceSchedule, c)
 		assert.Equal(t, "the latest time that is handled", n.schedule("s").HandledMs, n.now)
 	}
 	n.advance("s")
@@ -560,11 +566,11 @@ func TestMissedRunsAddUp(t *testing.T) {
 
 func TestRequestedRunsMayReachTheLimitTogetherWithEarlierOnes(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	for _, c := range []struct {
 		times int
 		want  Code
-	}{{MaxRuns - 1, CodeOK}, {2, CodeConflict}, {1, CodeOK}, {1, CodeConflict}} {
-		wantCode(t, n.do(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: slices.Repeat([]int64{1}, c.times)}).Code, c.want)
+	}{{schedule.MaxRuns - 1, CodeOK}, {2, CodeConflict}, {1, CodeOK}, {1, CodeConflict}} {
+		wantCode(t, n.do(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: slices.Repeat([]int64{1}, c.times)}).Code, c.want)
 	}
 }

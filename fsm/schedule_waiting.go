@@ -15,23 +15,12 @@ type WaitingTime struct {
 	Reason WaitReason
 }
 
-// WaitReason says why a time waits. Schedule.Waiting is sorted by it, and otherwise in order of arrival.
-type WaitReason uint8
-
-// The reasons for which a time waits.
-const (
-	WaitDelayed   WaitReason = iota // a regular time that the overlap rule does not skip any more; a pause holds it
-	WaitQueued                      // the one regular time that a later one may displace; a pause skips it
-	WaitRequested                   // somebody has asked for an extra run
-	WaitBackfill                    // see Backfill; a pause usually holds it
-)
-
 // kind returns the kind of the time's run.
 func (w WaitingTime) kind() RunKind {
-	if w.Reason == WaitBackfill {
-		return RunBackfill
+	if w.Reason == fsmpb.WaitBackfill {
+		return fsmpb.RunBackfill
 	}
-	return RunRegular
+	return fsmpb.RunRegular
 }
 
 // WaitingMs returns the times that wait for one of the reasons, in the order of Waiting.
@@ -46,7 +35,7 @@ func (s *Schedule) WaitingMs(reasons ...WaitReason) (times []int64) {
 
 // PendingMs returns all waiting times, earliest first.
 func (s *Schedule) PendingMs() []int64 {
-	times := s.WaitingMs(WaitDelayed, WaitQueued, WaitRequested, WaitBackfill)
+	times := s.WaitingMs(fsmpb.WaitDelayed, fsmpb.WaitQueued, fsmpb.WaitRequested, fsmpb.WaitBackfill)
 	slices.Sort(times)
 	return times
 }
@@ -62,21 +51,21 @@ func (s *Schedule) waitingIndex(reason WaitReason) int {
 	return i
 }
 
-// queuedMs returns the time that waits as WaitQueued, or 0.
+// queuedMs returns the time that waits as fsmpb.WaitQueued, or 0.
 func (s *Schedule) queuedMs() int64 {
-	if s.CountWaiting(WaitQueued) == 0 {
+	if s.CountWaiting(fsmpb.WaitQueued) == 0 {
 		return 0
 	}
-	return s.Waiting[s.waitingIndex(WaitQueued)].Ms
+	return s.Waiting[s.waitingIndex(fsmpb.WaitQueued)].Ms
 }
 
 // firstWaiting returns the first time that no pause holds. Its Ms is 0 if there is none.
 func (s *Schedule) firstWaiting() WaitingTime {
 	i := 0
 	if s.Paused {
-		i = s.waitingIndex(WaitDelayed + 1)
+		i = s.waitingIndex(fsmpb.WaitDelayed + 1)
 	}
-	if i == len(s.Waiting) || (s.Waiting[i].Reason == WaitBackfill && s.HoldsBackfill()) {
+	if i == len(s.Waiting) || (s.Waiting[i].Reason == fsmpb.WaitBackfill && s.HoldsBackfill()) {
 		return WaitingTime{}
 	}
 	return s.Waiting[i]
@@ -103,22 +92,22 @@ func (s *Schedule) takeWaiting(reason WaitReason) []int64 {
 func (s *Schedule) dropWaiting(w WaitingTime) {
 	i := slices.Index(s.Waiting, w)
 	s.Waiting = slices.Concat(s.Waiting[:i], s.Waiting[i+1:])
-	if w.Reason == WaitBackfill {
+	if w.Reason == fsmpb.WaitBackfill {
 		s.Backfill = s.Backfill.withoutRuleFor(w.Ms)
 	}
 }
 
 // delayQueued protects the queued time, if there is one, from being skipped.
-func (s *Schedule) delayQueued() { s.addWaiting(WaitDelayed, s.takeWaiting(WaitQueued)...) }
+func (s *Schedule) delayQueued() { s.addWaiting(fsmpb.WaitDelayed, s.takeWaiting(fsmpb.WaitQueued)...) }
 
 // waitingFromPB returns the waiting times of a snapshot, which has a field for each reason.
 func waitingFromPB(p *fsmpb.Schedule) []WaitingTime {
 	var s Schedule
-	s.addWaiting(WaitDelayed, p.DelayedMs...)
+	s.addWaiting(fsmpb.WaitDelayed, p.DelayedMs...)
 	if p.QueuedMs != 0 {
-		s.addWaiting(WaitQueued, p.QueuedMs)
+		s.addWaiting(fsmpb.WaitQueued, p.QueuedMs)
 	}
-	s.addWaiting(WaitRequested, p.WaitingMs...)
-	s.addWaiting(WaitBackfill, p.Backfill.GetWaitingMs()...)
+	s.addWaiting(fsmpb.WaitRequested, p.WaitingMs...)
+	s.addWaiting(fsmpb.WaitBackfill, p.Backfill.GetWaitingMs()...)
 	return s.Waiting
 }

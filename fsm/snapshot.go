@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // A snapshot is an fsmpb.Header, followed by as many fsmpb.Records as the header counts, and a checksum. The header and
@@ -101,9 +102,9 @@ func (v *View) write(w io.Writer) error {
 		out.put(&fsmpb.Record{Kind: &fsmpb.Record_Event{Event: e}})
 	}
 	v.Schedules(func(s *Schedule) bool {
-		p, queueAll := scheduleToPB(s), s.Overlap == OverlapQueueAll
+		p, queueAll := scheduleToPB(s), s.Overlap == schedule.OverlapQueueAll
 		if queueAll { // the last release's command line refuses an archive with that value
-			p.Overlap = OverlapQueue
+			p.Overlap = schedule.OverlapQueue
 		}
 		return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: p}, QueueAll: queueAll})
 	})
@@ -238,7 +239,7 @@ func (t *txn) restoreRecord(n uint64, rec *fsmpb.Record, specs runSpecs) error {
 		t.scalars.journal = append(t.scalars.journal, k.Event)
 	case *fsmpb.Record_Schedule:
 		if rec.QueueAll {
-			k.Schedule.Overlap = OverlapQueueAll
+			k.Schedule.Overlap = schedule.OverlapQueueAll
 		}
 		if reason := validateSchedule(settingsOf(k.Schedule), CommandVersion); reason != "" {
 			return snapshotErrorf("schedule %q: %s", k.Schedule.Name, reason)

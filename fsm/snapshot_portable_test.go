@@ -19,6 +19,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	realfixture "github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
@@ -29,15 +30,15 @@ func beyondOldLimits(t *testing.T, set uint32) *State {
 	n := newNode(t)
 	n.set = set
 	for _, name := range []string{"a-retry", "a-retry-1", "noted", "stand-in-1"} {
-		s := newSchedule(name, OverlapAllow)
+		s := newSchedule(name, schedule.OverlapAllow)
 		s.Driver.Spec = []byte("the spec of " + name)
-		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-		n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{1000, 2000}})
+		n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		n.ok(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{1000, 2000}})
 	}
-	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "noted", Paused: true, Note: strings.Repeat("n", maxText)})
+	n.ok(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "noted", Paused: true, Note: strings.Repeat("n", maxText)})
 	for _, q := range []*Quota{{Queue: "stand-in-5"}, {Queue: strings.Repeat("q", maxText-5)}, {User: strings.Repeat("u", maxText-5)}} {
 		q.Paused = true
-		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: q})
+		n.ok(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
 	}
 	return n.s
 }
@@ -49,7 +50,7 @@ func (c *workload) stretch(m protoreflect.Message) {
 		return
 	}
 	f := fields.Get(c.pick("field", fields.Len()))
-	number := oneOf[int64](c, 0, -1, 1000, 1001, 10_001, 1<<31-1, MaxTimeMs)
+	number := oneOf[int64](c, 0, -1, 1000, 1001, 10_001, 1<<31-1, fsmpb.MaxTimeMs)
 	var value any
 	switch m.Get(f).Interface().(type) {
 	case protoreflect.List:

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -23,26 +24,29 @@ import (
 func small(t testing.TB) *node {
 	n := newNode(t)
 	n.keep = true
-	last := &Status{State: int32(TaskFailed)}
+	last := &Status{State: int32(fsmpb.TaskFailed)}
 	fillStatus(last)
-	n.ok(NumberImportDriver, &fsmpb.ImportDriver{
+	n.ok(fsmpb.NumberImportDriver, &fsmpb.ImportDriver{
 		FrameworkId: "fw", State: string(DriverRetrying), Attempt: 2, TaskId: "imported-retry-2", AgentId: "a", AgentHost: "h", AppId: "fw-imported",
 		LaunchedMs: 43, Retries: 3, WaitS: 4, NotBeforeMs: 4300, Last: last, Digest: "d",
 		Driver: &fsmpb.SubmitDriver{DriverId: "imported", Name: "n", Cores: 1, MemMib: 1, Supervise: true, Spec: []byte{1}, SubmittedMs: 42},
 	})
-	n.ok(NumberImportDrivers, &fsmpb.ImportDrivers{Drivers: []*fsmpb.ImportDriver{importOf("imported-too", DriverRunning, 0), {FrameworkId: "other"}}})
-	n.ok(NumberImportDrivers, leaveOut("fw", "left-out"))
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050", Message: "hello"})
+	n.ok(fsmpb.NumberImportDrivers,
+		&fsmpb.ImportDrivers{Drivers: []*fsmpb.ImportDriver{importOf("imported-too", DriverRunning, 0), {FrameworkId: "other"}}})
+	n.ok(fsmpb.NumberImportDrivers, leaveOut("fw", "left-out"))
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "m:5050", Message: "hello"})
 	n.policy(func(p *Policy) { p.MaxRetries, p.BackoffResetMs, p.DedupWindow = 9, 600_000, 8 })
-	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", RaftAddr: "h:1", RestUrl: "r", WebuiUrl: "w", Version: "1", CommandVersion: 1,
-		Certificates: []*Certificate{{File: "f", RenewMs: 1, ExpiresMs: 2, Remedy: "r"}}, PluginSha256: []byte{7}, Warnings: []string{"w"}}})
-	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n2"}})
-	n.ok(NumberRemoveNode, &fsmpb.RemoveNode{Id: "n2"})
+	n.ok(fsmpb.NumberUpsertNode,
+		&fsmpb.UpsertNode{Node: &Node{Id: "n1", RaftAddr: "h:1", RestUrl: "r", WebuiUrl: "w", Version: "1", CommandVersion: 1,
+			Certificates: []*Certificate{{File: "f", RenewMs: 1, ExpiresMs: 2, Remedy: "r"}}, PluginSha256: []byte{7}, Warnings: []string{"w"}}})
+	n.ok(fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n2"}})
+	n.ok(fsmpb.NumberRemoveNode, &fsmpb.RemoveNode{Id: "n2"})
 	n.token("kept", RoleSubmit, 1000)
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("kept"), secretOf("unknown"), nil}})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("kept"), secretOf("unknown"), nil}})
 	n.token("revoked", RoleRead, 0)
-	n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "revoked"})
-	n.ok(NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: JournalNodeUnhealthy, Node: "n1", Subject: "s", User: "u", Message: "m"}})
+	n.ok(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "revoked"})
+	n.ok(fsmpb.NumberRecordEvent,
+		&fsmpb.RecordEvent{Event: &ClusterEvent{What: fsmpb.JournalNodeUnhealthy, Node: "n1", Subject: "s", User: "u", Message: "m"}})
 	full := func(c *fsmpb.SubmitDriver) {
 		c.MainClass, c.Queue, c.Priority, c.Supervise, c.MaxRetries = "Main", "q", 2.5, true, 7
 		c.Spec, c.User, c.SubmittedMs = []byte{0, 1, 2, 255}, "ü", 42
@@ -56,35 +60,38 @@ func small(t testing.TB) *node {
 		}
 		at[s] = n.submit(change)
 	}
-	n.ok(NumberRejectDriver, &fsmpb.RejectDriver{DriverId: at["rejected"], Reason: "no home"})
+	n.ok(fsmpb.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: at["rejected"], Reason: "no home"})
 	n.kill(at["killed"])
 	keyed := n.stamp()
 	keyed.Fingerprint, keyed.FormerID = 1, RequestID{1}
-	n.stamped(NumberKillDriver, keyed, &fsmpb.KillDriver{DriverId: at["killed"]})
-	for s, state := range map[string]TaskState{"running": TaskRunning} {
+	n.stamped(fsmpb.NumberKillDriver, keyed, &fsmpb.KillDriver{DriverId: at["killed"]})
+	for s, state := range map[string]TaskState{"running": fsmpb.TaskRunning} {
 		n.status(n.launch(at[s]), state, fillStatus)
 	}
 	for _, c := range []struct {
 		name  string
 		state TaskState
-	}{{"retrying", TaskFailed}, {"finished", TaskFinished}, {"failed", TaskFailed}, {"lost", TaskLost}, {"error", TaskError}, {"dropped", TaskDropped}} {
+	}{{"retrying", fsmpb.TaskFailed}, {"finished", fsmpb.TaskFinished}, {"failed", fsmpb.TaskFailed}, {"lost", fsmpb.TaskLost}, {"error",
+		fsmpb.TaskError}, {"dropped", fsmpb.TaskDropped}} {
 		n.now += 3
 		n.status(n.launch(at[c.name]), c.state, fillStatus)
 	}
-	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: n.launch(at["launching"])}}})
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Renew: filesToPB(n.s.View())})
-	n.ok(NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*Claim{{Queue: "etl", DriverId: at["killing"], Rooms: []*fsmpb.Room{{AgentId: "a1", Cores: 1}}}}})
+	n.ok(fsmpb.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: n.launch(at["launching"])}}})
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Renew: filesToPB(n.s.View())})
+	n.ok(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*Claim{{Queue: "etl", DriverId: at["killing"],
+		Rooms: []*fsmpb.Room{{AgentId: "a1", Cores: 1}}}}})
 	n.launch(at["killing"])
 	n.kill(at["killing"])
-	for _, state := range []TaskState{TaskStarting, TaskRunning, TaskFailed} { // a second attempt, with a late status of the first one
+	// a second attempt, with a late status of the first one
+	for _, state := range []TaskState{fsmpb.TaskStarting, fsmpb.TaskRunning, fsmpb.TaskFailed} {
 		n.now += 1001
-		if state == TaskStarting {
+		if state == fsmpb.TaskStarting {
 			n.launch(at["retrying"])
 		}
 		n.status(at["retrying"]+"-retry-1", state)
 	}
-	n.status(at["retrying"], TaskKilled)
+	n.status(at["retrying"], fsmpb.TaskKilled)
 	n.failure(at["retrying"]+"-retry-1", "java.io.IOException: full")
 	smallWebhooks(n)
 	smallApps(n)
@@ -94,36 +101,36 @@ func small(t testing.TB) *node {
 	smallSet10(n)
 	smallNamedJob(n)
 	smallSchedules(n)
-	n.ok(NumberPauseAgent, &fsmpb.PauseAgent{Host: "paused", Paused: true, Note: "n", User: "u"})
-	n.ok(NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: &AgentExclusion{
+	n.ok(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{Host: "paused", Paused: true, Note: "n", User: "u"})
+	n.ok(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: &AgentExclusion{
 		AgentId: "bad", Host: "h", Team: "queue q", SinceMs: 1, UntilMs: 2, Count: 3, TrialJob: "d", TrialMs: 4,
 		Failures: 5, Job: "j", Queue: "q",
 	}})
-	n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: n.s.Framework().ID, Generation: 3, Replaces: "A"})
-	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+	n.ok(fsmpb.NumberSetOwner, &fsmpb.SetOwner{FrameworkId: n.s.Framework().ID, Generation: 3, Replaces: "A"})
+	n.ok(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	return n
 }
 
 // smallNamedJob adds a named run with a name and a fingerprint, and the cached refusal of another job.
 func smallNamedJob(n *node) {
-	n.ok(NumberSubmitDriver, namedJob("load", 1, 1, false))
-	n.do(NumberSubmitDriver, namedJob("load", 1, 2, true))
+	n.ok(fsmpb.NumberSubmitDriver, namedJob("load", 1, 1, false))
+	n.do(fsmpb.NumberSubmitDriver, namedJob("load", 1, 2, true))
 }
 
 // smallSet10 adds a named run with an outcome and a live driver, and an answer.
 func smallSet10(n *node) {
 	c := namedRun("report", 1)
 	c.TimeLimits = &TimeLimits{KeepMs: 1}
-	id := n.ok(NumberSubmitDriver, c).DriverId
-	n.status(n.launch(id), TaskFailed, fillStatus)
+	id := n.ok(fsmpb.NumberSubmitDriver, c).DriverId
+	n.status(n.launch(id), fsmpb.TaskFailed, fillStatus)
 	n.now++
 	n.expire(id)
-	n.ok(NumberSubmitDriver, namedRun("report", 1))
+	n.ok(fsmpb.NumberSubmitDriver, namedRun("report", 1))
 
-	n.ok(NumberAddFile, addFile(otherHash, "bob", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(otherHash, "bob", 1))
 	stamp := n.stamp()
 	stamp.Answer = &fsmpb.Answer{Id: []byte("id"), Draft: []byte("draft")}
-	n.stamped(NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: "bob"})
+	n.stamped(fsmpb.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: "bob"})
 }
 
 // smallSet9 uses the fields that command set 9 has added to older commands and records.
@@ -132,10 +139,11 @@ func smallSet9(n *node) {
 
 	n.app("workers", 1)
 	options := &fsmpb.AppOptions{MaxBackoffMs: 5000, ReportRunning: true, FirstRelease: 3}
-	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "workers", Options: options})
-	n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "workers", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
+	n.ok(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "workers", Options: options})
+	n.ok(fsmpb.NumberLaunchExecutors,
+		&fsmpb.LaunchExecutors{AppId: "workers", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
 
-	n.ok(NumberLaunchTasks, &fsmpb.LaunchTasks{
+	n.ok(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{
 		AppId:     n.tasksApp("servers"),
 		Launches:  []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a1", Cpus: 1, Gpus: 1, Executor: 1, Ports: []uint32{31000, 31001}}},
 		Executors: []*AgentExecutor{{AgentId: "a1", First: 1, Cpus: 1, MemMib: 32}},
@@ -144,11 +152,11 @@ func smallSet9(n *node) {
 	n.hostFor("costly", "fw-"+n.launch(n.submit(nil)), false)
 	n.executor("costly", "a1")
 	n.now += 1000
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "costly", Force: true})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "costly", Force: true})
 
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	n.setRule(nightly)
-	n.status(n.launch(n.backfill("s", 3).DriverId), TaskFailed)
+	n.status(n.launch(n.backfill("s", 3).DriverId), fsmpb.TaskFailed)
 	n.setRule(weekly)
 	n.backfillPeriod(1, 2, 3)
 }
@@ -202,8 +210,8 @@ func recordsOf(s *State) map[string]int {
 // oneOfEach returns a node whose snapshot has one record of each kind.
 func oneOfEach(t testing.TB) *node {
 	n := subscribed(t)
-	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1"}})
-	n.status(n.launch(n.submit(nil)), TaskRunning, fillStatus)
+	n.ok(fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1"}})
+	n.status(n.launch(n.submit(nil)), fsmpb.TaskRunning, fillStatus)
 	n.app("app", 1)
 	n.executor("app", "a")
 	return n
@@ -272,7 +280,7 @@ func TestASnapshotThatContradictsItselfIsRefused(t *testing.T) {
 		return &fsmpb.Record{Kind: &fsmpb.Record_Request{Request: &fsmpb.Request{Id: []byte(id), Seq: seq}}}
 	}
 	other := func(d *fsmpb.Driver) { d.Id, d.Seq = "e", 2 }
-	event := &fsmpb.Record{Kind: &fsmpb.Record_Event{Event: &ClusterEvent{What: JournalLeaderElected}}}
+	event := &fsmpb.Record{Kind: &fsmpb.Record_Event{Event: &ClusterEvent{What: fsmpb.JournalLeaderElected}}}
 	if err := New().Restore(bytes.NewReader(forge(t, drivers(2), driver(nil), driver(other)))); err != nil {
 		t.Fatalf("a consistent snapshot: %v, want no error", err)
 	}
@@ -433,7 +441,7 @@ func TestARecordBeyondTheCountersIsNotRestored(t *testing.T) {
 	assert.Contains(t, validateDriverRecord(&ahead, &n.s.scalars), "among the finished")
 	app := n.tasksApp("tasks")
 	live, ended := n.task(app, "a1", 0), n.task(app, "a1", 1)
-	n.execStatus(app, ended, TaskFinished)
+	n.execStatus(app, ended, fsmpb.TaskFinished)
 	late, stray := *n.wantExecutor(app, ended, ExecutorFinished), *n.wantExecutor(app, live, ExecutorLaunching)
 	late.EndSeq++
 	stray.First++

@@ -221,7 +221,7 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	}
 	t.scalars.clockMs = max(t.scalars.clockMs, c.ClockMs)
 	if t.scalars.framework.Retired && !allowedWhenRetired[Number(c.Number)] {
-		return refuse(CodeNotReady, "%s", cmp.Or(t.scalars.framework.Message, RetiredReason))
+		return refuse(CodeNotReady, "%s", cmp.Or(t.scalars.framework.Message, fsmpb.RetiredReason))
 	}
 	t.beginCounting()
 	r := row.apply(t, body)

@@ -33,14 +33,14 @@ type trees struct {
 	tokens   orderedMap[string, *Token]   // by hash
 
 	schedules orderedMap[string, *Schedule] // by name
-	endedRuns orderedMap[uint64, *Driver]   // terminal runs of schedules, by FinishSeq
+	endedRuns orderedMap[uint64, *Driver]   // terminal runs of schedules, without those in failed, by FinishSeq
 
 	deadlines orderedSet[*Driver]        // drivers that have a deadline, earliest first
 	quotas    orderedMap[string, *Quota] // see quotaKey
 
 	usage   orderedSet[accountUsage] // the usage of the accounts that hold anything
 	groups  orderedSet[group]        // the groups of the drivers in trees.waiting
-	grouped orderedSet[*Driver]      // like waiting, but by group first
+	grouped orderedSet[*Driver]      // like waiting, but by group first, and without those that are Held
 
 	blocked        orderedSet[*Schedule] // schedules that are Blocked, by the time of their next run
 	blockedGrouped orderedSet[*Schedule] // like blocked, but by the group of their runs first
@@ -183,7 +183,7 @@ func dueBefore(a, b *Driver) bool {
 // The state holds its trees as interfaces. If it named btree's types, the compiler would instantiate all their methods
 // again in every package that mentions State or View, which takes seconds for each.
 
-// orderedMap has the methods of btree.Map that this package uses.
+// orderedMap has the methods of btree.Map that this package and its tests use.
 type orderedMap[K cmp.Ordered, V any] interface {
 	Len() int
 	Get(K) (V, bool)
@@ -210,7 +210,7 @@ func valuesWhere[K cmp.Ordered, V any](m orderedMap[K, V], match func(V) bool) (
 	return values
 }
 
-// orderedSet has the methods of btree.BTreeG that this package uses.
+// orderedSet has the methods of btree.BTreeG that this package and its tests use.
 type orderedSet[T any] interface {
 	Len() int
 	Get(T) (T, bool)

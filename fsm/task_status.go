@@ -10,63 +10,13 @@ import (
 type Status = fsmpb.Status
 
 // TaskState is a Mesos task state, numbered as in mesos.proto v1.
-type TaskState int32
-
-// The task states of Mesos 1.11.
-const (
-	TaskStarting       TaskState = 0
-	TaskRunning        TaskState = 1
-	TaskFinished       TaskState = 2
-	TaskFailed         TaskState = 3
-	TaskKilled         TaskState = 4
-	TaskLost           TaskState = 5
-	TaskStaging        TaskState = 6
-	TaskError          TaskState = 7
-	TaskKilling        TaskState = 8
-	TaskDropped        TaskState = 9
-	TaskUnreachable    TaskState = 10
-	TaskGone           TaskState = 11
-	TaskGoneByOperator TaskState = 12
-	TaskUnknown        TaskState = 13
-)
+type TaskState = fsmpb.TaskState
 
 // The values of TaskStatus.Reason in mesos.proto v1 that can show that a task never started.
 const (
-	ReasonReconciliation = 9
-	ReasonInvalidOffers  = 6
+	reasonReconciliation = 9
+	reasonInvalidOffers  = 6
 )
-
-// Alive reports whether a task in this state has, or may have, a process.
-func (s TaskState) Alive() bool {
-	switch s {
-	case TaskStarting, TaskRunning, TaskStaging, TaskKilling:
-		return true
-	}
-	return false
-}
-
-// final reports whether a task in this state has ended for good, unlike one on an
-// agent that may return.
-func (s TaskState) final() bool {
-	switch s {
-	case TaskFinished, TaskFailed, TaskKilled, TaskError:
-		return true
-	}
-	return false
-}
-
-// gone reports whether the state means that Mesos has lost the task. This includes TASK_UNREACHABLE: a framework that
-// is not partition-aware gets TASK_LOST instead, and Spark's dispatcher acts on that.
-func (s TaskState) gone() bool {
-	switch s {
-	case TaskLost, TaskDropped, TaskUnreachable, TaskGone, TaskGoneByOperator, TaskUnknown:
-		return true
-	}
-	return false
-}
-
-// known reports whether Mesos defines this state.
-func (s TaskState) known() bool { return s >= TaskStarting && s <= TaskUnknown }
 
 // sourceExecutor is Mesos' SOURCE_EXECUTOR.
 const sourceExecutor = 2
@@ -75,7 +25,7 @@ const sourceExecutor = 2
 // driver. Executors never send TASK_DROPPED, so this status means that the leader substituted it for the executor's
 // TASK_FAILED.
 func bootstrapFailed(st *Status) bool {
-	return TaskState(st.State) == TaskDropped && st.HasSource && st.Source == sourceExecutor
+	return TaskState(st.State) == fsmpb.TaskDropped && st.HasSource && st.Source == sourceExecutor
 }
 
 // neverStarted reports whether a status proves that an attempt that has not been seen
@@ -85,11 +35,11 @@ func bootstrapFailed(st *Status) bool {
 // and may have run the task.
 func neverStarted(st *Status) bool {
 	state := TaskState(st.State)
-	if state == TaskDropped {
+	if state == fsmpb.TaskDropped {
 		return true
 	}
-	if (state != TaskLost && state != TaskGone) || !st.HasReason {
+	if (state != fsmpb.TaskLost && state != fsmpb.TaskGone) || !st.HasReason {
 		return false
 	}
-	return st.Reason == ReasonInvalidOffers || st.Reason == ReasonReconciliation
+	return st.Reason == reasonInvalidOffers || st.Reason == reasonReconciliation
 }

@@ -65,7 +65,7 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	t.records.tokens.Set(string(k.Hash), k)
 	t.flagSchedulesOf(k)
 	t.publishEvent(&ClusterEvent{
-		What: JournalTokenCreated, Subject: k.Name, User: k.Creator, Message: "role " + k.Role, Change: tokenChange(k, c.ValidMs),
+		What: fsmpb.JournalTokenCreated, Subject: k.Name, User: k.Creator, Message: "role " + k.Role, Change: tokenChange(k, c.ValidMs),
 	})
 	return ok()
 }
@@ -74,11 +74,11 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 func applyRevokeToken(t *txn, c *fsmpb.RevokeToken) *fsmpb.Result {
 	k, found := t.records.tokenNamed(c.Name)
 	if !found {
-		return refuse(CodeNotFound, "no token has the name '%s'", Clip(c.Name, maxName))
+		return refuse(CodeNotFound, "no token has the name '%s'", fsmpb.Clip(c.Name, maxName))
 	}
 	t.deleteToken(k)
 	t.flagSchedulesOf(k)
-	t.publishEvent(&ClusterEvent{What: JournalTokenRevoked, Subject: k.Name, User: c.User})
+	t.publishEvent(&ClusterEvent{What: fsmpb.JournalTokenRevoked, Subject: k.Name, User: c.User})
 	return ok()
 }
 
@@ -166,7 +166,7 @@ func ParseRole(name string) (Role, error) {
 	if r := Role(name); slices.Contains(roles, r) {
 		return r, nil
 	}
-	return "", fmt.Errorf("unknown role '%s': must be read, submit or operate", strings.ToValidUTF8(Clip(name, maxName), "\uFFFD"))
+	return "", fmt.Errorf("unknown role '%s': must be read, submit or operate", strings.ToValidUTF8(fsmpb.Clip(name, maxName), "\uFFFD"))
 }
 
 // Includes reports whether a client with role r may do what needs the other role.

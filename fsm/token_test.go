@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -22,7 +23,7 @@ func newToken(name string, role Role) *Token {
 
 func (n *node) token(name string, role Role, validMs int64) {
 	n.t.Helper()
-	n.ok(NumberCreateToken, &fsmpb.CreateToken{Token: newToken(name, role), ValidMs: validMs})
+	n.ok(fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: newToken(name, role), ValidMs: validMs})
 }
 
 func TestTokensAreCreatedAndRevoked(t *testing.T) {
@@ -39,11 +40,11 @@ func TestTokensAreCreatedAndRevoked(t *testing.T) {
 	if k, found := n.s.Token(secretOf("ci")); !found || k.Role != "submit" {
 		t.Fatalf("after a restore: %v, want the token with the role submit", k)
 	}
-	n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
+	n.ok(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
 	if k, found := n.s.Token(secretOf("ci")); found {
 		t.Errorf("found {%v} after its revocation, want no token", k)
 	}
-	wantCode(t, n.do(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}).Code, CodeNotFound)
 }
 
 // Expired tokens must not fill the state, nor keep their names.
@@ -51,11 +52,11 @@ func TestExpiredTokensMakeRoomForNewOnes(t *testing.T) {
 	n := newNode(t)
 	n.token("nightly", RoleRead, 10)
 	k, _ := n.s.Token(secretOf("nightly"))
-	if Expired(k, n.logMs()+9) || !Expired(k, n.logMs()+10) || Expired(newToken("x", RoleRead), MaxTimeMs) {
+	if Expired(k, n.logMs()+9) || !Expired(k, n.logMs()+10) || Expired(newToken("x", RoleRead), fsmpb.MaxTimeMs) {
 		t.Errorf("token {%v}, want it to expire exactly at %d, and a token without a lifetime never", k, n.logMs()+10)
 	}
 	n.now += 9
-	wantCode(t, n.do(NumberCreateToken, &fsmpb.CreateToken{Token: newToken("nightly", RoleRead)}).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: newToken("nightly", RoleRead)}).Code, CodeConflict)
 	n.now++
 	n.token("nightly", RoleOperate, 0)
 	if k, _ := n.s.Token(secretOf("nightly")); k.GetRole() != "operate" {
@@ -85,7 +86,7 @@ func TestTokensThatCannotBeUsedAreRefused(t *testing.T) {
 	} {
 		body := &fsmpb.CreateToken{Token: newToken("new", RoleRead)}
 		c.change(body)
-		if r := n.do(NumberCreateToken, body); Code(r.Code) != c.want {
+		if r := n.do(fsmpb.NumberCreateToken, body); Code(r.Code) != c.want {
 			t.Errorf("%s: %s %s, want %s", name, Code(r.Code), r.Message, c.want)
 		}
 	}
@@ -93,7 +94,7 @@ func TestTokensThatCannotBeUsedAreRefused(t *testing.T) {
 		k := newToken(strconv.Itoa(i), RoleRead)
 		n.s.records.tokens.Set(string(k.Hash), k)
 	}
-	wantCode(t, n.do(NumberCreateToken, &fsmpb.CreateToken{Token: newToken("too-many", RoleRead)}).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: newToken("too-many", RoleRead)}).Code, CodeConflict)
 }
 
 func TestNoRoleIncludesAnUnknownOne(t *testing.T) {
@@ -105,17 +106,17 @@ func TestNoRoleIncludesAnUnknownOne(t *testing.T) {
 func TestOnlyAValidTokenOfItsOwnerClearsTheFlagOfASchedule(t *testing.T) {
 	n := subscribed(t)
 	for _, owner := range []string{"ann", "bob"} {
-		n.scheduled(owner, OverlapForbid)
-		n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: owner, Owner: owner})
+		n.scheduled(owner, schedule.OverlapForbid)
+		n.ok(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: owner, Owner: owner})
 	}
 	n.token("brief", RoleSubmit, 10)
 	n.token("lasting", RoleSubmit, 0)
-	n.ok(NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "eve", Role: "submit", Hash: secretOf("eve")}})
+	n.ok(fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "eve", Role: "submit", Hash: secretOf("eve")}})
 	n.now += 10
-	n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "lasting"})
+	n.ok(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "lasting"})
 	assert.Equal(t, "flagged with an expired token", n.schedule("ann").OwnerRevoked, true)
 	assert.Equal(t, "another user's schedule is flagged", n.schedule("bob").OwnerRevoked, false)
-	n.ok(NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "ann", Role: "submit", Hash: secretOf("ann")}})
+	n.ok(fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "ann", Role: "submit", Hash: secretOf("ann")}})
 	assert.Equal(t, "flagged with a new token", n.schedule("ann").OwnerRevoked, false)
 }
 
@@ -125,7 +126,7 @@ func TestEveryKnownTokenInABatchIsMarkedAsUsed(t *testing.T) {
 		n.token(name, RoleRead, 0)
 	}
 	before, _ := n.s.Token(secretOf("a"))
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("a"), secretOf("revoked"), secretOf("c")}})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("a"), secretOf("revoked"), secretOf("c")}})
 	for name, want := range map[string]bool{"a": true, "b": false, "c": true} {
 		k, _ := n.s.Token(secretOf(name))
 		assert.Equal(t, name+" is in use", k.GetInUse(), want)
@@ -139,7 +140,7 @@ func TestTheUserOfADeletedTokenIsRememberedForAYear(t *testing.T) {
 		n.set = set
 		n.token("revoked", RoleSubmit, 0)
 		n.token("expired", RoleSubmit, 10)
-		n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "revoked"})
+		n.ok(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "revoked"})
 		n.now += 10
 		n.token("live", RoleSubmit, 0)
 		n.restart()

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -19,7 +20,7 @@ func addFile(hash, user string, size int64) *fsmpb.AddFile {
 func (n *node) wantOwnersAfter(ms int64, want ...string) {
 	n.t.Helper()
 	n.s, n.now = restored(n.t, snapshot(n.t, n.s)), n.now+ms
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
 	var got []string
 	for f := range n.s.View().Files {
 		got = append(got, f.User)
@@ -32,41 +33,41 @@ func (n *node) wantOwnersAfter(ms int64, want ...string) {
 func TestFileExpiresAnHourAfterItsLastDriverIsForgotten(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
-	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 100))
 	n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} }))
 	n.wantOwnersAfter(2*fileKeepMs, "ann")
 	n.kill(n.submit(nil))
 	n.wantOwnersAfter(fileKeepMs-1000, "ann")
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Renew: filesToPB(n.s.View())})
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Renew: filesToPB(n.s.View())})
 	n.wantOwnersAfter(fileKeepMs-1000, "ann")
 	n.wantOwnersAfter(1000)
-	n.ok(NumberAddFile, addFile(otherHash, "ann", 100))
+	n.ok(fsmpb.NumberAddFile, addFile(otherHash, "ann", 100))
 }
 
 func TestFileFollowsItsScheduleToANewOwner(t *testing.T) {
 	n := subscribed(t)
-	s := newSchedule("nightly", OverlapAllow)
+	s := newSchedule("nightly", schedule.OverlapAllow)
 	s.Driver.User, s.Driver.Files = "ann", []string{someHash}
-	if r := n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s}); Code(r.Code) != CodeConflict {
+	if r := n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s}); Code(r.Code) != CodeConflict {
 		t.Fatalf("before the upload: %v, want a conflict", r)
 	}
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
-	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
-	n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: s.Name, Owner: "bob"})
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: s.Name, Owner: "bob"})
 	n.wantOwnersAfter(fileKeepMs, "bob")
-	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: s.Name})
+	n.ok(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: s.Name})
 	n.wantOwnersAfter(fileKeepMs)
 }
 
 func TestOnlyAResubmissionCanUseAnotherUsersFile(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
 	c := &fsmpb.SubmitDriver{IdPrefix: "d-", User: "bob", Files: []string{someHash}}
-	if r := n.do(NumberSubmitDriver, c); Code(r.Code) != CodeConflict {
+	if r := n.do(fsmpb.NumberSubmitDriver, c); Code(r.Code) != CodeConflict {
 		t.Fatalf("got %v, want a conflict", r)
 	}
 	c.Repeats = n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} })
-	n.ok(NumberSubmitDriver, c)
+	n.ok(fsmpb.NumberSubmitDriver, c)
 	n.wantOwnersAfter(fileKeepMs, "ann", "bob")
 }
 
@@ -80,7 +81,7 @@ func TestAddFileEnforcesLimitsAndRefusesNonsense(t *testing.T) {
 		{addFile(otherHash, "ann", 1), CodeConflict}, {addFile(otherHash, "bob", 51), CodeConflict}, {addFile(otherHash, "bob", 50), CodeOK},
 		{addFile("../x", "eve", 0), CodeMalformed}, {addFile(someHash, "eve", -1), CodeMalformed}, {&fsmpb.AddFile{}, CodeMalformed},
 	} {
-		if r := n.do(NumberAddFile, c.add); Code(r.Code) != c.want {
+		if r := n.do(fsmpb.NumberAddFile, c.add); Code(r.Code) != c.want {
 			t.Errorf("%v: got %v, want %v", c.add, r, c.want)
 		}
 	}
@@ -88,12 +89,12 @@ func TestAddFileEnforcesLimitsAndRefusesNonsense(t *testing.T) {
 
 func TestLateReportOfALossDoesNotUndoAnUpload(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
 	report := filesToPB(n.s.View())
 	report[0].Lost = true
 	n.now++
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: report})
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: report})
 	if f, _ := n.s.View().File(someHash, "ann"); f.Lost {
 		t.Errorf("got %+v, want it not lost", f)
 	}
@@ -102,21 +103,21 @@ func TestLateReportOfALossDoesNotUndoAnUpload(t *testing.T) {
 func TestPruningFreesOnlyWhatFinishedDriversHold(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
-	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 100))
 	submit := func() string {
 		return n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} })
 	}
 	prune := &fsmpb.UpdateFiles{Prune: filesToPB(n.s.View())}
 	n.kill(submit())
 	queued := submit()
-	n.ok(NumberUpdateFiles, prune)
+	n.ok(fsmpb.NumberUpdateFiles, prune)
 	n.wantOwnersAfter(0, "ann")
 	n.kill(queued)
-	n.ok(NumberUpdateFiles, prune)
+	n.ok(fsmpb.NumberUpdateFiles, prune)
 	n.wantOwnersAfter(0)
 
 	// Forgetting the finished driver must not release the next upload of its file.
-	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 100))
 	submit()
 	n.kill(n.submit(nil))
 	n.wantOwnersAfter(2*fileKeepMs, "ann")
@@ -124,58 +125,58 @@ func TestPruningFreesOnlyWhatFinishedDriversHold(t *testing.T) {
 
 func TestAResubmissionGetsOnlyTheFilesOfItsOriginal(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
-	n.ok(NumberAddFile, addFile(otherHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(otherHash, "ann", 1))
 	id := n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} })
-	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{User: "bob", Repeats: id, Files: []string{otherHash}}).Code, CodeConflict)
-	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{User: "bob", Repeats: id, Files: []string{someHash}}).Code, CodeOK)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{User: "bob", Repeats: id, Files: []string{otherHash}}).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{User: "bob", Repeats: id, Files: []string{someHash}}).Code, CodeOK)
 }
 
 func TestAnEditedScheduleKeepsItsNewFilesAndReleasesTheOldOnes(t *testing.T) {
 	n := subscribed(t)
-	n.scheduled("s", OverlapAllow)
+	n.scheduled("s", schedule.OverlapAllow)
 	edit := func(hash string, keep uint32) {
-		s := newSchedule("s", OverlapAllow)
+		s := newSchedule("s", schedule.OverlapAllow)
 		s.Driver.Files, s.Keep = []string{hash}, keep
-		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, Revision: n.schedule("s").Revision})
+		n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, Revision: n.schedule("s").Revision})
 	}
 	for _, hash := range []string{someHash, otherHash} {
-		n.ok(NumberAddFile, addFile(hash, "", 1))
+		n.ok(fsmpb.NumberAddFile, addFile(hash, "", 1))
 		edit(hash, 1)
 	}
 	n.now += fileKeepMs
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
 	files := filesToPB(n.s.View())
 	if len(files) != 1 || files[0].Sha256 != otherHash {
 		t.Fatalf("the files are %v, want only the new one", files)
 	}
 	files[0].Lost = true
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: files})
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: files})
 	edit(otherHash, 2) // a lost file does not prevent other changes
-	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{otherHash}}).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{otherHash}}).Code, CodeConflict)
 }
 
 func TestAFileThatIsUploadedAgainStaysInUse(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 100))
 	n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} })
-	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 100))
 	n.now += 2 * fileKeepMs // without a snapshot, after which the references would be counted again
-	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
+	n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
 	assert.Equal(t, "the number of files", len(filesToPB(n.s.View())), 1)
 }
 
 func TestANewOwnerLearnsThatAFileIsLostOrOffline(t *testing.T) {
 	for _, lost := range []bool{true, false} {
 		n := subscribed(t)
-		n.ok(NumberAddFile, addFile(someHash, "ann", 7))
-		s := newSchedule("nightly", OverlapAllow)
+		n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 7))
+		s := newSchedule("nightly", schedule.OverlapAllow)
 		s.Driver.User, s.Driver.Files = "ann", []string{someHash}
-		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		n.ok(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
 		report := filesToPB(n.s.View())
 		report[0].Lost, report[0].Offline = lost, !lost
-		n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: report})
-		n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: s.Name, Owner: "bob"})
+		n.ok(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: report})
+		n.ok(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: s.Name, Owner: "bob"})
 		f, _ := n.s.View().File(someHash, "bob")
 		assert.Equal(t, "lost", f.Lost, lost)
 		assert.Equal(t, "offline", f.Offline, !lost)
@@ -185,25 +186,25 @@ func TestANewOwnerLearnsThatAFileIsLostOrOffline(t *testing.T) {
 
 func TestAFileIsNotMistakenForOneWithAnotherHash(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(otherHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(otherHash, "ann", 1))
 	assert.Equal(t, "found", wasFound(n.s.View().AnyFile(someHash)), false)
 }
 
 func TestPruningLeavesAFinishedDriverItsOtherFiles(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 1))
 	prune := &fsmpb.UpdateFiles{Prune: filesToPB(n.s.View())}
-	n.ok(NumberAddFile, addFile(otherHash, "ann", 1))
+	n.ok(fsmpb.NumberAddFile, addFile(otherHash, "ann", 1))
 	id := n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash, otherHash} })
 	n.kill(id)
-	n.ok(NumberUpdateFiles, prune)
+	n.ok(fsmpb.NumberUpdateFiles, prune)
 	assert.Elements(t, "files", n.driver(id).Files, []string{otherHash})
 }
 
 func TestPruningFreesTheRoomOfOnlyTheUsersOwnFiles(t *testing.T) {
 	n := subscribed(t)
-	n.ok(NumberAddFile, addFile(someHash, "ann", 70))
-	n.ok(NumberAddFile, addFile(someHash, "bob", 70))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "ann", 70))
+	n.ok(fsmpb.NumberAddFile, addFile(someHash, "bob", 70))
 	withFile := func(user string) string {
 		return n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = user, []string{someHash} })
 	}
@@ -211,22 +212,22 @@ func TestPruningFreesTheRoomOfOnlyTheUsersOwnFiles(t *testing.T) {
 	for _, id := range []string{withFile("ann"), withFile("ann"), bobs} {
 		n.kill(id)
 	}
-	pruned := n.ok(NumberPruneFiles, &fsmpb.PruneFiles{User: "ann"}).Files
+	pruned := n.ok(fsmpb.NumberPruneFiles, &fsmpb.PruneFiles{User: "ann"}).Files
 	assert.Equal(t, "pruned files", len(pruned), 1)
 	assert.Equal(t, "the pruned size", pruned[0].Size, 70)
 	assert.Elements(t, "the files of another user's driver", n.driver(bobs).Files, []string{someHash})
-	wantCode(t, n.do(NumberAddFile, addFile(otherHash, "ann", 81)).Code, CodeConflict)
-	wantCode(t, n.do(NumberAddFile, addFile(otherHash, "ann", 80)).Code, CodeOK)
+	wantCode(t, n.do(fsmpb.NumberAddFile, addFile(otherHash, "ann", 81)).Code, CodeConflict)
+	wantCode(t, n.do(fsmpb.NumberAddFile, addFile(otherHash, "ann", 80)).Code, CodeOK)
 }
 
 func TestAnEditorMayGiveAScheduleTheirOwnFilesOrItsOwners(t *testing.T) {
 	for uploader, want := range map[string]Code{"ann": CodeOK, "bob": CodeOK, "eve": CodeConflict} {
 		n := subscribed(t)
-		n.scheduled("s", OverlapForbid)
-		n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"})
-		n.ok(NumberAddFile, addFile(someHash, uploader, 1))
-		s := newSchedule("s", OverlapForbid) // edited by ann
+		n.scheduled("s", schedule.OverlapForbid)
+		n.ok(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"})
+		n.ok(fsmpb.NumberAddFile, addFile(someHash, uploader, 1))
+		s := newSchedule("s", schedule.OverlapForbid) // edited by ann
 		s.Driver.Files = []string{someHash}
-		wantCode(t, n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, Revision: n.schedule("s").Revision}).Code, want)
+		wantCode(t, n.do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, Revision: n.schedule("s").Revision}).Code, want)
 	}
 }

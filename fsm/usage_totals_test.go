@@ -48,7 +48,7 @@ func (n *node) wantDays(want string) {
 func (n *node) runFor(ms int64, queue, user string) {
 	task := n.launch(n.submitAs(user, queue))
 	n.now += ms
-	n.status(task, TaskFinished)
+	n.status(task, fsmpb.TaskFinished)
 }
 
 func TestAJobIsSplitAtMidnightWhileItRunsAndAfterward(t *testing.T) {
@@ -63,11 +63,11 @@ func TestAJobIsSplitAtMidnightWhileItRunsAndAfterward(t *testing.T) {
 	const want = "day 0: 10 h, 1 jobs; day 1: 120 h, 0 jobs; day 2: 5 h, 0 jobs"
 	n.wantDays(want)
 	for range 2 { // Mesos repeats its updates
-		n.execStatus("coarse", executor, TaskFinished)
-		n.status(task, TaskFinished)
+		n.execStatus("coarse", executor, fsmpb.TaskFinished)
+		n.status(task, fsmpb.TaskFinished)
 		n.wantDays(want)
 	}
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "fine", Force: true})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "fine", Force: true})
 	n.now += dayMs
 	n.wantDays(want)
 }
@@ -78,7 +78,7 @@ func TestRetriesCountAsOneJobWithoutTheirPauses(t *testing.T) {
 	for range 3 {
 		task := n.launch(id)
 		n.now += anHourMs
-		n.status(task, TaskFailed)
+		n.status(task, fsmpb.TaskFailed)
 		n.now += anHourMs
 	}
 	n.kill(id)
@@ -93,7 +93,7 @@ func TestAnApplicationInClientModeIsAJobOfItsQueueAndUser(t *testing.T) {
 	n.appEvent("shell", FrameworkSubscribe, "fw-shell")
 	executor := n.executor("shell", "a")
 	n.now += anHourMs
-	n.execStatus("shell", executor, TaskFinished)
+	n.execStatus("shell", executor, fsmpb.TaskFinished)
 	n.wantDays("day 0: 2 h, 1 jobs")
 	n.s.View().DailyUsage(firstDay, firstDay, n.now, func(u *DailyUsage) {
 		assert.Equal(t, "the owner", u.Queue+" "+u.User, "etl ann")
@@ -104,7 +104,7 @@ func TestAnApplicationInClientModeIsAJobOfItsQueueAndUser(t *testing.T) {
 func TestAJobThatRunsThroughTheUpgradeIsCountedFromItsLaunch(t *testing.T) {
 	n := newNode(t)
 	n.set, n.now = commandset.UsageTotalsSince-1, firstDay*dayMs
-	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
+	n.ok(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
 	n.runFor(anHourMs, "", "")
 	task := n.launch(n.submit(nil))
 	n.restoreAt(snapshot(t, n.s), Present{State: n.s.View(), SameCluster: true})
@@ -112,7 +112,7 @@ func TestAJobThatRunsThroughTheUpgradeIsCountedFromItsLaunch(t *testing.T) {
 	assert.Equal(t, "the memos beside an old member", n.s.records.memos[dailyUsage].bytes, 0)
 
 	n.set, n.now = CommandVersion, n.now+2*anHourMs
-	n.status(task, TaskFinished)
+	n.status(task, fsmpb.TaskFinished)
 	n.wantDays("day 0: 2 h, 0 jobs")
 	assert.Equal(t, "the beginning", n.s.View().CountedTime().BeganMs, n.now)
 }
@@ -123,11 +123,11 @@ func TestARunningClusterKeepsItsTotalsThroughRestores(t *testing.T) {
 	n.hostFor("app", "fw-"+long, false)
 	executor := n.executor("app", "a")
 	n.now += anHourMs
-	n.status(long, TaskRunning)
+	n.status(long, fsmpb.TaskRunning)
 	archive := snapshot(t, n.s)
 	n.now += anHourMs
-	n.status(short, TaskFinished)
-	n.execStatus("app", executor, TaskFinished)
+	n.status(short, fsmpb.TaskFinished)
+	n.execStatus("app", executor, fsmpb.TaskFinished)
 	n.runFor(anHourMs, "", "")
 	n.launch(n.submit(nil)) // the restore forgets it
 	n.now += 22 * anHourMs
@@ -137,12 +137,12 @@ func TestARunningClusterKeepsItsTotalsThroughRestores(t *testing.T) {
 	for range 2 {
 		n.restoreAt(archive, Present{State: n.s.View(), SameCluster: true, Time: time.UnixMilli(n.now)})
 		n.wantDays(want)
-		n.execStatus("app", executor, TaskFinished) // the leader learns it again
+		n.execStatus("app", executor, fsmpb.TaskFinished) // the leader learns it again
 		n.wantDays(want)
 	}
 	n.now += anHourMs
 	n.wantDays("day 0: 52 h, 4 jobs; day 1: 3 h, 0 jobs")
-	n.status(long, TaskFinished)
+	n.status(long, fsmpb.TaskFinished)
 	n.wantDays("day 0: 52 h, 4 jobs; day 1: 3 h, 0 jobs")
 	for _, gap := range n.s.View().CountedTime().Gaps {
 		assert.Equal(t, "the length of a gap", gap.ToMs-gap.FromMs, 0)
@@ -165,7 +165,7 @@ func TestANewClusterDoesNotCountTheTimeSinceItsBackup(t *testing.T) {
 			n.runFor(anHourMs, "", "")
 			n.now = (firstDay + 30) * dayMs
 			goBack(n)
-			n.status(ended, TaskFinished) // at some time in that month
+			n.status(ended, fsmpb.TaskFinished) // at some time in that month
 			n.now += anHourMs
 			n.wantDays("day 0: 3 h, 3 jobs; day 30: 1 h, 0 jobs")
 			gap := n.s.View().CountedTime().Gaps[0]
@@ -204,12 +204,12 @@ func TestTotalsExpireByTheLogTimeAndNotByAWrongClock(t *testing.T) {
 	n.runFor(anHourMs, "", "")
 	wrong := n.stamp()
 	wrong.TimeMs += 10 * UsageDays * dayMs
-	n.raw(StampClock(assert.Must(Encode(NumberMarkTokens, wrong, &fsmpb.MarkTokens{})), n.logMs(), n.set))
+	n.raw(StampClock(assert.Must(Encode(fsmpb.NumberMarkTokens, wrong, &fsmpb.MarkTokens{})), n.logMs(), n.set))
 	n.now += UsageDays * dayMs
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{})
 	n.wantDays("day 0: 1 h, 1 jobs")
 	n.now++
-	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{})
+	n.ok(fsmpb.NumberMarkTokens, &fsmpb.MarkTokens{})
 	n.wantDays("")
 }
 
@@ -262,7 +262,7 @@ func TestTheTotalsOfAnyLogAreWhatTheQueuesHaveHeld(t *testing.T) {
 				want[a.Queue] += u.TotalCores * float64(c.now-before)
 			}
 			// An imported driver counts from its launch, which the quotas have not seen.
-			if number, body := c.command(s); number != NumberImportDriver && number != NumberImportDrivers {
+			if number, body := c.command(s); number != fsmpb.NumberImportDriver && number != fsmpb.NumberImportDrivers {
 				s.Apply(c.count, c.encode(t, number, st, body))
 			}
 		}
@@ -286,7 +286,7 @@ func TestAnAttemptThatAnAdoptedOneReplacesIsCounted(t *testing.T) {
 	n.launch(id)
 	n.restoreAt(snapshot(t, n.s), Present{State: n.s.View(), SameCluster: true, Time: time.UnixMilli(n.now)})
 	n.now += anHourMs
-	n.status(TaskID(id, 3), TaskRunning)
+	n.status(TaskID(id, 3), fsmpb.TaskRunning)
 	n.now += anHourMs
 	n.wantDays("day 0: 2 h, 1 jobs")
 }
@@ -300,6 +300,6 @@ func TestAJobThatRunsThroughSeveralRestoresIsCountedOnce(t *testing.T) {
 		n.restoreAt(archive, Present{State: n.s.View(), SameCluster: true, Time: time.UnixMilli(n.now)})
 	}
 	n.wantDays("day 0: 3 h, 1 jobs")
-	n.status(task, TaskFinished)
+	n.status(task, fsmpb.TaskFinished)
 	n.wantDays("day 0: 3 h, 1 jobs")
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 )
 
 // A queue can have a webhook, which is told of failures. The entry that makes a job fail also adds a Notice to the
@@ -23,16 +23,6 @@ type Notice = fsmpb.Notice
 
 // AnyQueue is the name of the webhook for the queues that have none, unless they are private.
 const AnyQueue = "*"
-
-// The kinds of Notice. The part before the underscore says what its subject is.
-const (
-	NoticeDriverFailed    = "driver_failed"
-	NoticeDriverStuck     = "driver_stuck"
-	NoticeAppFailed       = "application_failed"
-	NoticeAppStuck        = "application_stuck"
-	NoticeScheduleMissed  = "schedule_missed"
-	NoticeScheduleSkipped = "schedule_skipped"
-)
 
 // The limits of webhooks. They are part of the log's contract.
 const (
@@ -70,7 +60,7 @@ func (v *View) Sendable(h *Webhook) []*Notice {
 func (d *Driver) Notice(kind, cause string) *Notice {
 	queue, user := d.queueAndOwner()
 	n := &Notice{Kind: kind, Subject: d.ID, Queue: queue, User: user, Cause: cause, KeyMs: d.SubmittedMs}
-	if len(d.Name) <= maxName && !specwire.NameHasArguments(d.Spec) {
+	if len(d.Name) <= maxName && !specpb.NameHasArguments(d.Spec) {
 		n.Name = d.Name
 	}
 	return n
@@ -90,11 +80,11 @@ func (a *App) InClientMode() bool { return a.Hosted() && a.Owner.GetTaskId() == 
 func (t *txn) notifyDriverEnd(d *Driver, e driverEvent) {
 	switch {
 	case d.Failed() && d.TimedOut:
-		t.notify(d.Notice(NoticeDriverFailed, "it reached a time limit"))
+		t.notify(d.Notice(fsmpb.NoticeDriverFailed, "it reached a time limit"))
 	case d.Failed():
-		t.notify(d.Notice(NoticeDriverFailed, "it ended as "+string(d.State)))
+		t.notify(d.Notice(fsmpb.NoticeDriverFailed, "it ended as "+string(d.State)))
 	case e.name == EventEnded && e.stored.State != DriverKilling && !d.Run.Uncertain:
-		t.notify(d.Notice(NoticeDriverFailed, "Mesos killed it"))
+		t.notify(d.Notice(fsmpb.NoticeDriverFailed, "Mesos killed it"))
 	}
 }
 
@@ -102,7 +92,7 @@ func (t *txn) notifyDriverEnd(d *Driver, e driverEvent) {
 // mode, its driver is reported instead.
 func (t *txn) notifyAppEnd(a *App, cause string) {
 	if a.InClientMode() && !a.Stopped && a.Framework.State != FrameworkRemoved {
-		t.notify(a.Notice(NoticeAppFailed, cause))
+		t.notify(a.Notice(fsmpb.NoticeAppFailed, cause))
 	}
 }
 
@@ -151,7 +141,7 @@ func applySetWebhook(t *txn, c *fsmpb.SetWebhook) *fsmpb.Result {
 		return refuse(CodeNotFound, "queue '%s' has no webhook; see 'ha-dispatcher queue webhook list'", c.Queue)
 	case c.Url == "":
 		t.records.webhooks.Delete(c.Queue)
-		t.publishEvent(&ClusterEvent{What: JournalWebhookRemoved, Subject: c.Queue, User: c.User})
+		t.publishEvent(&ClusterEvent{What: fsmpb.JournalWebhookRemoved, Subject: c.Queue, User: c.User})
 		return ok()
 	case !found && t.records.webhooks.Len() >= maxWebhooks:
 		return refuse(CodeConflict, "there are %d webhooks already; remove some first", maxWebhooks)
@@ -162,7 +152,7 @@ func applySetWebhook(t *txn, c *fsmpb.SetWebhook) *fsmpb.Result {
 	next.ChangedBy, next.ChangedMs = c.User, t.timeMs
 	next.Problem, next.FailingMs = "", 0
 	t.records.webhooks.Set(c.Queue, next)
-	t.publishEvent(&ClusterEvent{What: JournalWebhookSet, Subject: c.Queue, User: c.User})
+	t.publishEvent(&ClusterEvent{What: fsmpb.JournalWebhookSet, Subject: c.Queue, User: c.User})
 	return ok()
 }
 

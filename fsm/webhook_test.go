@@ -8,12 +8,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) setWebhook(queue, url string) {
 	n.t.Helper()
-	n.ok(NumberSetWebhook, &fsmpb.SetWebhook{Queue: queue, Url: url, Key: []byte("key"), User: "root"})
+	n.ok(fsmpb.NumberSetWebhook, &fsmpb.SetWebhook{Queue: queue, Url: url, Key: []byte("key"), User: "root"})
 }
 
 func (n *node) webhook(queue string) *Webhook {
@@ -24,13 +25,13 @@ func (n *node) webhook(queue string) *Webhook {
 // failIn returns a driver of a queue that has failed.
 func (n *node) failIn(queue string) string {
 	id := n.submit(func(c *fsmpb.SubmitDriver) { c.Queue, c.User = queue, "ann" })
-	n.status(n.launch(id), TaskFailed)
+	n.status(n.launch(id), fsmpb.TaskFailed)
 	return id
 }
 
 // take makes the next message of up to count notices, and returns its index.
 func (n *node) take(queue string, count uint32) uint64 {
-	n.ok(NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: queue, Take: count})
+	n.ok(fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: queue, Take: count})
 	return n.webhook(queue).Sending.GetIndex()
 }
 
@@ -47,8 +48,8 @@ func (n *node) notices(queue string) (all []string) {
 func smallWebhooks(n *node) {
 	n.setWebhook(AnyQueue, "http://127.0.0.1/hook")
 	n.failIn("")
-	n.ok(NumberUpdateWebhook, &fsmpb.UpdateWebhook{
-		Queue: AnyQueue, Sent: n.take(AnyQueue, 1), Problem: "down", Stuck: []*Notice{{Kind: NoticeDriverStuck, Subject: "d"}},
+	n.ok(fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{
+		Queue: AnyQueue, Sent: n.take(AnyQueue, 1), Problem: "down", Stuck: []*Notice{{Kind: fsmpb.NoticeDriverStuck, Subject: "d"}},
 	})
 }
 
@@ -56,9 +57,9 @@ func smallWebhooks(n *node) {
 func (c *workload) webhook() (Number, proto.Message) {
 	queue := oneOf(c, defaultQueue, AnyQueue)
 	if c.oneIn(2) {
-		return NumberSetWebhook, &fsmpb.SetWebhook{Queue: queue, Url: oneOf(c, "", "a", "b")}
+		return fsmpb.NumberSetWebhook, &fsmpb.SetWebhook{Queue: queue, Url: oneOf(c, "", "a", "b")}
 	}
-	return NumberUpdateWebhook, &fsmpb.UpdateWebhook{
+	return fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{
 		Queue: queue, Take: oneOf[uint32](c, 0, 1, 100), Stuck: []*Notice{{Subject: c.user()}}, Unstuck: []string{c.user()},
 	}
 }
@@ -69,10 +70,10 @@ func TestOnlyDriversThatFailForGoodAreReported(t *testing.T) {
 	n.in(DriverFinished, false)
 	n.in(DriverRetrying, true)
 	n.kill(n.submit(nil))
-	n.status(n.in(DriverKilling, false), TaskKilled)
+	n.status(n.in(DriverKilling, false), fsmpb.TaskKilled)
 	assert.Elements(t, "notices", n.notices(defaultQueue), nil)
 	var want []string
-	for _, state := range []TaskState{TaskFailed, TaskLost, TaskError, TaskKilled} {
+	for _, state := range []TaskState{fsmpb.TaskFailed, fsmpb.TaskLost, fsmpb.TaskError, fsmpb.TaskKilled} {
 		id := n.in(DriverRunning, false)
 		n.status(id, state)
 		n.status(id, state)
@@ -91,11 +92,11 @@ func TestApplicationsAreReportedOnceIfTheyFailInClientMode(t *testing.T) {
 		n.host(id)
 	}
 	n.hostFor("in-cluster", "fw-"+n.launch(n.submit(nil)), false)
-	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "stopped"})
+	n.ok(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "stopped"})
 	n.appEvent("stopped", FrameworkRemove, "fw-stopped")
 	n.appEvent("removed", FrameworkRemove, "fw-removed")
 	for _, id := range []string{"silent", "removed", "in-cluster"} {
-		n.do(NumberExpireApp, &fsmpb.ExpireApp{AppId: id, Heard: 1})
+		n.do(fsmpb.NumberExpireApp, &fsmpb.ExpireApp{AppId: id, Heard: 1})
 	}
 	assert.Elements(t, "notices", n.notices(defaultQueue), []string{"application_failed removed", "application_failed silent"})
 }
@@ -103,13 +104,13 @@ func TestApplicationsAreReportedOnceIfTheyFailInClientMode(t *testing.T) {
 func TestMissedAndSkippedRunsAreReported(t *testing.T) {
 	n := subscribed(t)
 	n.setWebhook(defaultQueue, "u")
-	n.scheduled("s", OverlapForbid)
+	n.scheduled("s", schedule.OverlapForbid)
 	n.advance("s")
 	assert.Elements(t, "notices", n.notices(defaultQueue), nil)
 	late := n.due("s")
 	late.Missed, late.MissedMs = 1, late.RunMs
 	late.RunMs, late.NextMs = late.NextMs, late.NextMs+minuteMs
-	n.ok(NumberAdvanceSchedule, late)
+	n.ok(fsmpb.NumberAdvanceSchedule, late)
 	assert.Elements(t, "notices", n.notices(defaultQueue), []string{"schedule_missed s", "schedule_skipped s"})
 }
 
@@ -143,7 +144,7 @@ func TestAMessageStaysTheSameUntilItIsDeliveredAndTheRestIsBounded(t *testing.T)
 	for range maxNotices + 7 {
 		n.failIn("")
 	}
-	n.ok(NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: defaultQueue, Sent: index, Problem: "down"})
+	n.ok(fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: defaultQueue, Sent: index, Problem: "down"})
 	assert.Equal(t, "the problem", n.webhook(defaultQueue).Problem, "down")
 	n.setWebhook(defaultQueue, "new")
 	n.restart()
@@ -152,9 +153,9 @@ func TestAMessageStaysTheSameUntilItIsDeliveredAndTheRestIsBounded(t *testing.T)
 	assert.Equal(t, "the notices that are kept", len(n.notices(defaultQueue)), 1+maxNotices)
 
 	delivered := &fsmpb.UpdateWebhook{Queue: defaultQueue, Sent: index}
-	n.ok(NumberUpdateWebhook, delivered)
+	n.ok(fsmpb.NumberUpdateWebhook, delivered)
 	n.take(defaultQueue, maxNotices)
-	n.ok(NumberUpdateWebhook, delivered) // a repetition must not count for the next message
+	n.ok(fsmpb.NumberUpdateWebhook, delivered) // a repetition must not count for the next message
 	assert.Equal(t, "the notices that are left", len(n.notices(defaultQueue)), maxNotices)
 	assert.Equal(t, "those that are only counted", n.webhook(defaultQueue).Sending.Omitted, 7)
 }
@@ -162,13 +163,13 @@ func TestAMessageStaysTheSameUntilItIsDeliveredAndTheRestIsBounded(t *testing.T)
 func TestAStuckJobIsReportedAgainOnlyAfterItHasMoved(t *testing.T) {
 	n := subscribed(t)
 	n.setWebhook(defaultQueue, "u")
-	stuck := &fsmpb.UpdateWebhook{Queue: defaultQueue, Stuck: []*Notice{{Kind: NoticeDriverStuck, Subject: "d"}}}
-	n.ok(NumberUpdateWebhook, stuck)
+	stuck := &fsmpb.UpdateWebhook{Queue: defaultQueue, Stuck: []*Notice{{Kind: fsmpb.NoticeDriverStuck, Subject: "d"}}}
+	n.ok(fsmpb.NumberUpdateWebhook, stuck)
 	n.restart()
-	n.ok(NumberUpdateWebhook, stuck)
+	n.ok(fsmpb.NumberUpdateWebhook, stuck)
 	assert.Equal(t, "notices", len(n.notices(defaultQueue)), 1)
-	n.ok(NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: defaultQueue, Unstuck: []string{"d"}})
-	n.ok(NumberUpdateWebhook, stuck)
+	n.ok(fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: defaultQueue, Unstuck: []string{"d"}})
+	n.ok(fsmpb.NumberUpdateWebhook, stuck)
 	assert.Equal(t, "notices", len(n.notices(defaultQueue)), 2)
 }
 
@@ -179,8 +180,8 @@ func TestARestoreKeepsThePresentWebhooksAndRepeatsNothing(t *testing.T) {
 	n.failIn("")
 	running := n.in(DriverRunning, false)
 	archive := n.archive()
-	n.status(running, TaskFailed)
-	n.ok(NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: defaultQueue, Sent: n.take(defaultQueue, maxNotices)})
+	n.status(running, fsmpb.TaskFailed)
+	n.ok(fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: defaultQueue, Sent: n.take(defaultQueue, maxNotices)})
 	n.setWebhook(defaultQueue, "new")
 	n.setWebhook("gone", "")
 	undelivered := n.failIn("")
@@ -197,10 +198,10 @@ func TestARestoreKeepsThePresentWebhooksAndRepeatsNothing(t *testing.T) {
 
 func TestWrongCommandsAboutWebhooksAreRefused(t *testing.T) {
 	n := subscribed(t)
-	wantCode(t, n.do(NumberSetWebhook, &fsmpb.SetWebhook{Url: "u"}).Code, CodeMalformed)
-	wantCode(t, n.do(NumberSetWebhook, &fsmpb.SetWebhook{Queue: "q", Url: strings.Repeat("u", maxText+1)}).Code, CodeMalformed)
-	wantCode(t, n.do(NumberSetWebhook, &fsmpb.SetWebhook{Queue: "q"}).Code, CodeNotFound)
-	wantCode(t, n.do(NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: "q", Take: 1}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberSetWebhook, &fsmpb.SetWebhook{Url: "u"}).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberSetWebhook, &fsmpb.SetWebhook{Queue: "q", Url: strings.Repeat("u", maxText+1)}).Code, CodeMalformed)
+	wantCode(t, n.do(fsmpb.NumberSetWebhook, &fsmpb.SetWebhook{Queue: "q"}).Code, CodeNotFound)
+	wantCode(t, n.do(fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: "q", Take: 1}).Code, CodeNotFound)
 	n.setWebhook("q", "u")
 	assert.Equal(t, "the message without notices", n.take("q", 1), 0)
 }

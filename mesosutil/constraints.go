@@ -174,10 +174,10 @@ func AttributeMap(attributes []mesos.Attribute) map[string]mesos.Attribute {
 	return m
 }
 
-// AttributeText formats the value of an attribute as in `mesos-agent
+// attributeText formats the value of an attribute as in `mesos-agent
 // --attributes`: a number, `[1-5,7-7]`, `{a,b}` or plain text. It returns "" if
 // the attribute has no value of its declared type.
-func AttributeText(a *mesos.Attribute) string {
+func attributeText(a *mesos.Attribute) string {
 	switch a.Type {
 	case mesos.SCALAR:
 		if a.Scalar != nil {
@@ -204,7 +204,7 @@ func AttributeText(a *mesos.Attribute) string {
 func AttributesText(attributes []mesos.Attribute) string {
 	parts := make([]string, len(attributes))
 	for i := range attributes {
-		parts[i] = attributes[i].Name + ":" + AttributeText(&attributes[i])
+		parts[i] = attributes[i].Name + ":" + attributeText(&attributes[i])
 	}
 	return strings.Join(parts, ";")
 }

@@ -54,7 +54,7 @@ func TestParseConstraintsNamesTheBadPiece(t *testing.T) {
 			t.Errorf("%q: got %v, want item %q", text, err, item)
 		}
 	}
-	if _, err := ParseConstraints("a:" + strings.Repeat("x", MaxSettingLength)); !isParseError(err) {
+	if _, err := ParseConstraints("a:" + strings.Repeat("x", maxSettingLength)); !isParseError(err) {
 		t.Error("text over the limit accepted")
 	}
 }
@@ -174,6 +174,6 @@ func TestAnAttributeWithoutItsValueMatchesNothing(t *testing.T) {
 	for _, kind := range []mesos.Value_Type{mesos.SCALAR, mesos.RANGES, mesos.SET, mesos.TEXT} {
 		a := mesos.Attribute{Name: "a", Type: kind}
 		assert.Equal(t, "a match of "+kind.String(), constraints.Match([]mesos.Attribute{a}), false)
-		assert.Equal(t, "the text of "+kind.String(), AttributeText(&a), "")
+		assert.Equal(t, "the text of "+kind.String(), attributeText(&a), "")
 	}
 }

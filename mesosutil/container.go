@@ -10,7 +10,7 @@ import (
 
 // The values of `spark.mesos.containerizer`.
 const (
-	DockerContainerizer = "docker"
+	dockerContainerizer = "docker"
 	MesosContainerizer  = "mesos"
 )
 
@@ -19,7 +19,7 @@ const (
 const (
 	ContainerizerKey  = "spark.mesos.containerizer"
 	DockerImageKey    = "spark.mesos.executor.docker.image"
-	DockerForceKey    = "spark.mesos.executor.docker.forcePullImage"
+	dockerForceKey    = "spark.mesos.executor.docker.forcePullImage"
 	DockerVolumesKey  = "spark.mesos.executor.docker.volumes"
 	DockerPortMapsKey = "spark.mesos.executor.docker.portmaps"
 	DockerParamsKey   = "spark.mesos.executor.docker.parameters"
@@ -30,7 +30,7 @@ const (
 // Container describes the container of a task. The zero value is a plain Mesos
 // container without an image.
 type Container struct {
-	// Containerizer is DockerContainerizer or MesosContainerizer; empty means
+	// Containerizer is "docker" or MesosContainerizer; empty means
 	// Docker. It is ignored without an image.
 	Containerizer string
 	// Image is a Docker image name. Without it, ForcePull, Volumes,
@@ -53,24 +53,24 @@ func ParseContainer(conf Lookup) (Container, error) {
 	var c Container
 	c.Containerizer, _ = conf(ContainerizerKey)
 	switch c.Containerizer {
-	case "", DockerContainerizer, MesosContainerizer:
+	case "", dockerContainerizer, MesosContainerizer:
 	default:
 		return Container{}, &ParseError{Key: ContainerizerKey, Kind: "containerizer", Item: c.Containerizer,
 			Reason: `must be "docker" or "mesos"`}
 	}
 	c.Image, _ = conf(DockerImageKey)
-	if text, ok := conf(DockerForceKey); ok {
+	if text, ok := conf(dockerForceKey); ok {
 		switch strings.ToLower(strings.TrimSpace(text)) {
 		case "true":
 			c.ForcePull = true
 		case "false":
 		default:
-			return Container{}, &ParseError{Key: DockerForceKey, Kind: "boolean", Item: text, Reason: `must be "true" or "false"`}
+			return Container{}, &ParseError{Key: dockerForceKey, Kind: "boolean", Item: text, Reason: `must be "true" or "false"`}
 		}
 	}
 	items := func(key string) []string {
 		text, _ := conf(key)
-		return SplitList(text)
+		return splitList(text)
 	}
 	var err error
 	if c.Volumes, err = ParseVolumes(items(DockerVolumesKey)); err != nil {

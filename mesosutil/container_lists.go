@@ -11,8 +11,8 @@ import (
 // This file parses the three list properties of a container: its volumes, its port mappings and its Docker parameters.
 // Each has a strict parser, which fails at the first malformed item, and a lenient one, which skips such items.
 
-// ParseVolumes parses the items of `spark.mesos.executor.docker.volumes` (split
-// with SplitList):
+// ParseVolumes parses the items of the comma-separated list
+// `spark.mesos.executor.docker.volumes`:
 //
 //	volume := [host_path ":"] container_path [":" mode]
 //	mode   := "ro" | "rw"
@@ -75,8 +75,8 @@ func volumeMode(s string) *mesos.Volume_Mode {
 // PortMapping is one published port of a Docker container.
 type PortMapping = mesos.ContainerInfo_DockerInfo_PortMapping
 
-// ParsePortMappings parses the items of `spark.mesos.executor.docker.portmaps`
-// (split with SplitList):
+// ParsePortMappings parses the items of the comma-separated list
+// `spark.mesos.executor.docker.portmaps`:
 //
 //	port_mapping := host_port ":" container_port [":" protocol]
 //	protocol     := "tcp" | "udp"
@@ -128,8 +128,8 @@ func parsePortMapping(item string) (PortMapping, error) {
 	return PortMapping{HostPort: uint32(host), ContainerPort: uint32(container), Protocol: &protocol}, nil
 }
 
-// ParseParameters parses the items of `spark.mesos.executor.docker.parameters`
-// (split with SplitList), which are passed to `docker run` as --key=value:
+// ParseParameters parses the items of the comma-separated list
+// `spark.mesos.executor.docker.parameters`, which are passed to `docker run` as --key=value:
 //
 //	parameter := key "=" value
 //

@@ -21,7 +21,8 @@ func containerOf(t *testing.T, conf map[string]string) *mesos.ContainerInfo {
 }
 
 func TestContainerWithoutImageIsAnEmptyMesosContainer(t *testing.T) {
-	got := containerOf(t, map[string]string{DockerVolumesKey: "/a", DockerForceKey: "true", ContainerizerKey: "docker", NetworkLabelsKey: "a:b"})
+	got := containerOf(t, map[string]string{DockerVolumesKey: "/a", dockerForceKey: "true", ContainerizerKey: "docker",
+		NetworkLabelsKey: "a:b"})
 	if diff := cmp.Diff(&mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum()}, got); diff != "" {
 		t.Errorf("container (-want +got):\n%s", diff)
 	}
@@ -29,7 +30,7 @@ func TestContainerWithoutImageIsAnEmptyMesosContainer(t *testing.T) {
 
 func TestDockerSettingsReachTheContainerInfo(t *testing.T) {
 	got := containerOf(t, map[string]string{
-		DockerImageKey: "some_image", DockerForceKey: "true",
+		DockerImageKey: "some_image", dockerForceKey: "true",
 		DockerVolumesKey: "/host_vol:/container_vol:ro", DockerPortMapsKey: "8080:80:tcp", DockerParamsKey: "a=1,b=2,c=3",
 	})
 	want := &mesos.ContainerInfo{
@@ -51,7 +52,8 @@ func TestDockerSettingsReachTheContainerInfo(t *testing.T) {
 
 func TestMesosContainerKeepsVolumesAndDropsDockerSettings(t *testing.T) {
 	got := containerOf(t, map[string]string{
-		ContainerizerKey: "mesos", DockerImageKey: "i", DockerVolumesKey: "/a", DockerPortMapsKey: "1:2", DockerParamsKey: "a=1", DockerForceKey: "TRUE",
+		ContainerizerKey: "mesos", DockerImageKey: "i", DockerVolumesKey: "/a", DockerPortMapsKey: "1:2", DockerParamsKey: "a=1",
+		dockerForceKey: "TRUE",
 	})
 	want := &mesos.ContainerInfo{
 		Type:    mesos.ContainerInfo_MESOS.Enum(),
@@ -86,7 +88,7 @@ func TestTheNetworkIsNamedOnce(t *testing.T) {
 
 func TestParseContainerNamesTheKeyOfABadValue(t *testing.T) {
 	for key, value := range map[string]string{
-		ContainerizerKey: "rkt", DockerForceKey: "maybe", DockerVolumesKey: "/a:/b:x", DockerPortMapsKey: "x:1",
+		ContainerizerKey: "rkt", dockerForceKey: "maybe", DockerVolumesKey: "/a:/b:x", DockerPortMapsKey: "x:1",
 		DockerParamsKey: "a", NetworkLabelsKey: "a:b:c",
 	} {
 		var pe *ParseError

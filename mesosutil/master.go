@@ -50,7 +50,7 @@ func ParseMaster(rawURL string) (Master, error) {
 	m := Master{}
 	scheme, after, found := strings.Cut(rest, "://")
 	switch {
-	case !found:
+	case !found, strings.Contains(scheme, ":"): // in the second case, "://" may be part of a password
 	case scheme == "zk":
 		m.ZooKeeper, rest = true, after
 	case scheme == "http", scheme == "https":
@@ -63,11 +63,12 @@ func ParseMaster(rawURL string) (Master, error) {
 		return m.parseZooKeeper(rest)
 	}
 	rest = strings.TrimSuffix(rest, "/")
+	if strings.Contains(rest, "@") { // first, because the other errors would quote the password
+		return Master{}, fmt.Errorf("%w: it contains a user name, which only a zk:// URL may; "+
+			"for Mesos, set spark.mesos.principal and spark.mesos.secret instead", ErrMasterURL)
+	}
 	if strings.ContainsAny(rest, "/?#") {
 		return Master{}, fmt.Errorf("%w: %q has a path; a master is only host:port", ErrMasterURL, rest)
-	}
-	if strings.Contains(rest, "@") {
-		return Master{}, fmt.Errorf("%w: it contains a user name; set spark.mesos.principal and spark.mesos.secret instead", ErrMasterURL)
 	}
 	hosts, err := parseHosts(rest, masterDefaultPort)
 	m.Hosts = hosts
@@ -81,13 +82,20 @@ func (m Master) parseZooKeeper(rest string) (Master, error) {
 	if at := strings.LastIndex(rest, "@"); at >= 0 {
 		m.auth, rest = rest[:at], rest[at+1:]
 		if user, _, ok := strings.Cut(m.auth, ":"); !ok || user == "" {
-			return Master{}, fmt.Errorf("%w: in zk://user:password@… the user or the password is missing", ErrMasterURL)
+			return Master{}, fmt.Errorf("%w: the part before the @ must be a user and a password, with a colon between them", ErrMasterURL)
 		}
 	}
 	list, path, found := strings.Cut(rest, "/")
 	path = strings.TrimSuffix(path, "/")
 	if !found || path == "" {
 		return Master{}, fmt.Errorf("%w: a zk:// master needs the path of the election, as in zk://host:2181/mesos", ErrMasterURL)
+	}
+	// If "@host" is missing, user:password stands where the first host should. The other errors would quote the password.
+	if first, _, _ := strings.Cut(list, ","); m.auth == "" && strings.Contains(first, ":") {
+		if _, err := parseHostPort(strings.TrimSpace(first), zooKeeperDefaultPort); err != nil {
+			return Master{}, fmt.Errorf("%w: the first host is not host:port with a port from 1 to 65535 (IPv6 goes in brackets), "+
+				"or @host is missing after user:password", ErrMasterURL)
+		}
 	}
 	if slices.Contains(strings.Split(path, "/"), "") {
 		return Master{}, fmt.Errorf("%w: path %q has an empty part", ErrMasterURL, "/"+path)

@@ -60,6 +60,8 @@ func TestParseMasterRefusesMalformedURLs(t *testing.T) {
 		"zk://host/":                    "path",
 		"zk://host//x":                  "empty part",
 		"zk:///mesos":                   "no host",
+		"zk://a:0/mesos":                "1 to 65535",
+		"zk://a:1,b:x/mesos":            `"b:x"`,
 		"zk://user@host/mesos":          "password",
 		strings.Join(many, ","):         "64",
 		strings.Repeat("a,", 3000) + "": "4096",
@@ -120,5 +122,16 @@ func TestAMasterWithAStrangeHostOrWithoutAUserIsRefused(t *testing.T) {
 	for _, master := range []string{"zk://:secret@h/mesos", "hö:5050", "a|b:5050", "a{b:5050"} {
 		_, err := ParseMaster(master)
 		assert.ErrorIs(t, master, err, ErrMasterURL)
+	}
+}
+
+func TestTheErrorForAMalformedMasterHidesThePassword(t *testing.T) {
+	for _, master := range []string{
+		"user:hidden@h:2181/mesos", "zk:/user:hidden@h/mesos", "http://user:hidden@h/path", "user:hidden?@h", "user:hidden://x@h/mesos",
+		"zk://user:hidden/mesos", "zk://user:hidden:x/mesos", "zk://user:x//hidden/mesos", "zk://user:hidden,h/mesos",
+	} {
+		_, err := ParseMaster(master)
+		assert.ErrorIs(t, master, err, ErrMasterURL)
+		assert.NotContains(t, err, "hidden")
 	}
 }

@@ -228,8 +228,8 @@ func ResolveRole(text string) (string, error) {
 }
 
 const (
-	// MinMemoryOverheadMiB is the minimum that Spark adds to a JVM's heap.
-	MinMemoryOverheadMiB = 384
+	// minMemoryOverheadMiB is the minimum that Spark adds to a JVM's heap.
+	minMemoryOverheadMiB = 384
 	// DefaultMemoryOverheadFactor is the fraction of the heap that Spark adds.
 	DefaultMemoryOverheadFactor = 0.1
 )
@@ -246,8 +246,8 @@ func MemoryOverheadMiB(heapMiB int64, explicit *int64, factor float64) int64 {
 	}
 	overhead := factor * float64(heapMiB)
 	switch {
-	case !(overhead > MinMemoryOverheadMiB): // also NaN
-		return MinMemoryOverheadMiB
+	case !(overhead > minMemoryOverheadMiB): // also NaN
+		return minMemoryOverheadMiB
 	case overhead >= math.MaxInt64/2:
 		return math.MaxInt64 / 2
 	}

@@ -22,13 +22,13 @@ type SecretSettings struct {
 }
 
 // ParseSecrets reads `spark.mesos.<target>.secret.{names,values,envkeys,filenames}`,
-// where target is "driver" or "executor". All four are lists as in SplitList, so a
+// where target is "driver" or "executor". All four are comma-separated lists, so a
 // value cannot contain a comma. Errors are of type *ParseError.
 func ParseSecrets(conf Lookup, target string) (SecretSettings, error) {
 	prefix := "spark.mesos." + target + ".secret."
 	list := func(name string) []string {
 		text, _ := conf(prefix + name)
-		return SplitList(text)
+		return splitList(text)
 	}
 	s := SecretSettings{
 		Prefix:    prefix,

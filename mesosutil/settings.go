@@ -23,11 +23,11 @@ func MapLookup(m map[string]string) Lookup {
 	}
 }
 
-// SplitList splits a Spark list property as Spark 3 does: at commas, trimming
+// splitList splits a Spark list property as Spark 3 does: at commas, trimming
 // each item and dropping blank ones. It returns nil if nothing is left.
 //
 //	list := item ("," item)*
-func SplitList(text string) []string {
+func splitList(text string) []string {
 	var out []string
 	for item := range strings.SplitSeq(text, ",") {
 		if item = strings.TrimSpace(item); item != "" {
@@ -51,14 +51,14 @@ func WithoutFrameworkID(conf map[string]string) map[string]string {
 	return out
 }
 
-// MaxSettingLength is the maximum size, in bytes, of one textual setting (a
+// maxSettingLength is the maximum size, in bytes, of one textual setting (a
 // complete constraint string, label list, volume list …). Longer text is
 // refused with a *ParseError, so that a single property cannot use up a
 // scheduler's time or fill a task message.
-const MaxSettingLength = 64 << 10
+const maxSettingLength = 64 << 10
 
 // ParseError names the malformed part of a setting and says what was expected.
-// Every parser of this package returns it, so callers can show users the one
+// The parsers of Spark properties return it, so callers can show users the one
 // bad item instead of the whole list.
 type ParseError struct {
 	// Key is the Spark property that the text came from; empty if the caller
@@ -101,15 +101,15 @@ func withKey(err error, key string) error {
 	return err
 }
 
-// checkLength returns a *ParseError of the given kind if text is longer than MaxSettingLength. The error does not quote
+// checkLength returns a *ParseError of the given kind if text is longer than maxSettingLength. The error does not quote
 // the text.
 func checkLength(kind, text string) error {
-	if len(text) <= MaxSettingLength {
+	if len(text) <= maxSettingLength {
 		return nil
 	}
 	return &ParseError{
 		Kind:   kind,
-		Reason: fmt.Sprintf("the text has %d bytes, at most %d are allowed", len(text), MaxSettingLength),
+		Reason: fmt.Sprintf("the text has %d bytes, at most %d are allowed", len(text), maxSettingLength),
 	}
 }
 

@@ -68,7 +68,7 @@ func volume(host, container string, mode mesos.Volume_Mode) mesos.Volume {
 }
 
 func TestParseVolumesAcceptsValidForms(t *testing.T) {
-	got, err := ParseVolumes(SplitList("/a,/b:/b,/c:/c:rw,/d:ro,/e:/e:ro, /f:rw,, /host_vol:/container_vol:ro"))
+	got, err := ParseVolumes(splitList("/a,/b:/b,/c:/c:rw,/d:ro,/e:/e:ro, /f:rw,, /host_vol:/container_vol:ro"))
 	want := []mesos.Volume{
 		volume("", "/a", mesos.RW), volume("/b", "/b", mesos.RW), volume("/c", "/c", mesos.RW), volume("", "/d", mesos.RO),
 		volume("/e", "/e", mesos.RO), volume("", "/f", mesos.RW), volume("/host_vol", "/container_vol", mesos.RO),
@@ -95,7 +95,7 @@ func TestVolumesStrictRefusesAndLenientSkips(t *testing.T) {
 
 func TestParsePortMappingsAcceptsOnlyValidForms(t *testing.T) {
 	tcp := "tcp"
-	got, err := ParsePortMappings(SplitList("80:8080,53:53:udp,8080:80:tcp"))
+	got, err := ParsePortMappings(splitList("80:8080,53:53:udp,8080:80:tcp"))
 	want := []PortMapping{
 		{HostPort: 80, ContainerPort: 8080, Protocol: &tcp},
 		{HostPort: 53, ContainerPort: 53, Protocol: new("udp")},
@@ -119,14 +119,14 @@ func TestParsePortMappingsAcceptsOnlyValidForms(t *testing.T) {
 }
 
 func TestParametersLenientSkipsWhatHasNoValue(t *testing.T) {
-	got, warnings := ParametersLenient(SplitList("a,b"))
+	got, warnings := ParametersLenient(splitList("a,b"))
 	if len(got) != 0 {
 		t.Fatalf("the parameters of a,b: got %v, want none", got)
 	}
 	if len(warnings) != 2 {
 		t.Errorf("the warnings about a,b: got %v, want 2 of them", warnings)
 	}
-	got, warnings = ParametersLenient(SplitList("a=1,b=2,c=3"))
+	got, warnings = ParametersLenient(splitList("a=1,b=2,c=3"))
 	want := []mesos.Parameter{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}, {Key: "c", Value: "3"}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("ParametersLenient (-want +got):\n%s", diff)
@@ -305,7 +305,7 @@ func FuzzListSettings(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		items := SplitList(text)
+		items := splitList(text)
 		check := func(kind string, good int, strict error, warnings []error) {
 			if (strict == nil) != (len(warnings) == 0) {
 				t.Fatalf("%s %q: strict says %v, lenient %v", kind, text, strict, warnings)

@@ -6,7 +6,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // FetchURIs returns one entry for Mesos' fetcher for each URI. URIs are trimmed, and blank ones are dropped.
@@ -70,10 +70,10 @@ func parseURI(uri string) parsedURI {
 	if strings.HasPrefix(u.path, "file:") || strings.HasPrefix(u.path, "local:") {
 		return parseURI(u.path)
 	}
-	if strings.HasPrefix(uri, "file:///") && percent.Decode(uri) == uri {
+	if strings.HasPrefix(uri, "file:///") && netutil.DecodePercent(uri) == uri {
 		return parsedURI{path: uri} // the fetcher understands this form
 	}
-	return parsedURI{path: strings.TrimPrefix(percent.Decode(u.path), "//localhost")}
+	return parsedURI{path: strings.TrimPrefix(netutil.DecodePercent(u.path), "//localhost")}
 }
 
 // isScheme reports whether s is a URI scheme: a letter, followed by letters, digits, "+", "-" or ".".
@@ -96,7 +96,7 @@ func (u parsedURI) fileName() string {
 	path = strings.TrimRight(path, "/")
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	if u.scheme != "" {
-		name = percent.Decode(name)
+		name = netutil.DecodePercent(name)
 	}
 	return name[strings.LastIndexByte(name, '/')+1:] // a slash may have been encoded
 }
@@ -110,7 +110,7 @@ func (u parsedURI) fetcherForm() string {
 	case "http", "https", "ftp", "ftps":
 		return u.scheme + ":" + encodeIllegal(u.path+u.query)
 	}
-	return u.scheme + ":" + percent.Decode(u.path) + u.query
+	return u.scheme + ":" + netutil.DecodePercent(u.path) + u.query
 }
 
 // encodeIllegal percent-encodes the characters that curl or the fetcher reject in a URL.

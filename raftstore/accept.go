@@ -5,10 +5,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Only an operator can make a foreign state count. This file has that override, for a running cluster and for a stopped node.
@@ -47,12 +46,12 @@ func (s *Store) AcceptNewLogic(ctx context.Context) (atRisk string, err error) {
 	if err != nil {
 		return "", err
 	}
-	reply, err := s.peers.Call(ctx, leader, "AcceptNewLogic", wire.Request{})
+	reply, err := s.peers.Call(ctx, leader, "AcceptNewLogic", peerrpc.Request{})
 	return string(reply.Data), err
 }
 
 // AcceptNewLogic serves a forwarded Store.AcceptNewLogic.
-func (svc *service) AcceptNewLogic(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) AcceptNewLogic(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error {
 		atRisk, err := svc.store.takeover.accept(ctx)
 		reply.Data = []byte(atRisk)
@@ -85,7 +84,7 @@ func (t *takeover) accept(ctx context.Context) (atRisk string, err error) {
 // Store.AcceptNewLogic were running, with the same risk, and ExportSnapshot and RecoverPeers accept what another build makes of its log.
 func AcceptNewLogic(dataDir string) (err error) {
 	defer exportError(&err)
-	dir, err := storage.OpenDir(dataDir, "", &crypt.Keyring{})
+	dir, err := storage.OpenDir(dataDir, "", &storage.Keyring{})
 	if err != nil {
 		return err
 	}

@@ -12,32 +12,29 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // This file has the applier, and the two ways in which other goroutines wait for its progress: a capture takes the state at
 // exactly one index, and a watermark wakes its waiters once an index or a term has been reached.
 
-// applier is raft's state machine: the thin layer between raft and the user's Machine. It unpacks log entries into
-// commands, handles raftstore's own entries, and tracks how far the log has been applied. Offline commands and the
-// rebuilder use appliers of their own.
+// applier is raft's state machine: the thin layer between raft and a stateMachine. It unpacks log entries into
+// commands, handles raftstore's own entries, and tracks how far the log has been applied. Offline commands and
+// copies of the state use appliers of their own.
 //
 // Raft calls Apply, StoreConfiguration, Snapshot and Restore on one goroutine. Each holds the applier's lock, so another
 // goroutine that takes the lock sees the machine between two entries, in exactly the state at the index applied. The atomic
 // fields may be read without the lock.
 type applier struct {
 	applierEvents
-	machine         Machine
-	typed           *replicatedMachine // nil unless the machine belongs to a Replicated
-	rebuilder       *rebuilder         // nil unless that Replicated is a running node
+	machine         stateMachine
+	traits          traits // the machine's
 	hooks           Hooks
 	applied         watermark     // raft's index of the last entry that the state includes
 	externalApplied atomic.Uint64 // applied as users see it; see externalIndex
@@ -52,9 +49,8 @@ type applier struct {
 	// metadata is the cluster's replicated metadata, or nil until it has any. The value is replaced, never modified.
 	metadata       atomic.Pointer[format.Metadata]
 	stopping       <-chan struct{}      // aborts a running snapshot; nil unless this is a running node's applier
+	open           context.Context      // ends when that node begins to close
 	latestSnapshot *workaround.Snapshot // only Snapshot and Restore use it
-	// checkCommand returns an error for a command that this release cannot execute; see CommandChecker.
-	checkCommand func(data []byte) error
 	// halted is the reason why this node could not apply an entry or a snapshot, or nil. Once it is set, the node applies
 	// nothing more, because its state would diverge. It still responds to raft, whose goroutines would otherwise block
 	// forever.
@@ -81,7 +77,7 @@ type applier struct {
 	snapshotBeganAt atomic.Pointer[time.Time] // nil unless the machine's Snapshot is running, or it loads the state of a switch
 	snapshotTime    atomic.Int64              // a time.Duration: how long the latest one took
 
-	inUse      longlock.Mutex // the lock: held while the machine is being used
+	inUse      syncutil.Mutex // the lock: held while the machine is being used
 	capturesMu sync.Mutex     // guards captures; taken after the lock, if both are needed
 	captures   []*capture
 }
@@ -108,20 +104,11 @@ type appliedCounts struct{ entries, commands, bytes atomic.Uint64 }
 
 // newApplier returns an applier for an empty machine. The caller must set its log.
 func newApplier(m Machine, h Hooks, events applierEvents) *applier {
-	a := &applier{applierEvents: events, machine: m, hooks: h, checkCommand: func([]byte) error { return nil }}
-	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
-		a.typed.halt = a.halt
-		a.origin.build, a.origin.types = a.typed.build, a.typed.typesSum
-		if u := a.typed.usage; u != nil {
-			a.origin.commands, u.executed = u.sums, a.trackExecution
-		}
-		// One call of Machine.Apply executes a whole batch, so only the machine can run the hook before each command.
-		a.typed.BeforeApply = a.typed.hook(h.BeforeApply)
-		a.hooks.BeforeApply = nil
-	}
-	if c, ok := m.(CommandChecker); ok {
-		a.checkCommand = c.CheckCommand
-	}
+	a := &applier{applierEvents: events, machine: adapt(m), hooks: h}
+	a.traits = a.machine.traits()
+	a.origin.build, a.origin.types = a.traits.build, a.traits.types
+	a.origin.commands = a.traits.commands
+	a.machine.bind(a)
 	a.applied.changed, a.appliedTerm.changed = make(chan struct{}), make(chan struct{})
 	return a
 }
@@ -202,7 +189,7 @@ func (a *applier) resolveStub(queued *raft.Log) *raft.Log {
 // applyCommand passes one command of an entry to the machine, and returns its result. It halts the applier at a command
 // that this release does not know.
 func (a *applier) applyCommand(entry *raft.Log, data []byte) []byte {
-	if err := a.checkCommand(data); err != nil {
+	if err := a.machine.checkCommand(data); err != nil {
 		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, a.externalIndex(entry.Index), err))
 		return nil
 	}
@@ -210,12 +197,9 @@ func (a *applier) applyCommand(entry *raft.Log, data []byte) []byte {
 	if a.hooks.BeforeApply != nil {
 		a.hooks.BeforeApply(e)
 	}
-	a.counts.commands.Add(uint64(a.countCommands(data)))
+	a.counts.commands.Add(uint64(a.machine.countCommands(data)))
 	a.recordActivity(e)
-	if a.typed != nil {
-		return a.typed.applyAt(e, entry.AppendedAt)
-	}
-	return a.machine.Apply(e)
+	return a.machine.applyAt(e, entry.AppendedAt)
 }
 
 // applyBatch applies the commands of an entry of the kind format.EntryProposalBatch in order, and returns their results.
@@ -233,20 +217,11 @@ func (a *applier) applyBatch(entry *raft.Log) [][]byte {
 	return results
 }
 
-// countCommands returns how many of the program's commands one call of Machine.Apply executes. For a Replicated, data may
-// be a whole batch of its sender.
-func (a *applier) countCommands(data []byte) int {
-	if a.typed == nil {
-		return 1
-	}
-	return typed.CountCommands(data)
-}
-
-// announceFormat tells the machine of a Replicated that the cluster has data format 2. The notice goes through Apply,
+// announceFormat tells the machine that the cluster has data format 2. The notice goes through Apply,
 // because an offline command may have wrapped the machine.
 func (a *applier) announceFormat(entry *raft.Log, md *format.Metadata) {
 	if md.DataFormat >= format.DataFormat2 {
-		a.machine.Apply(Entry{Index: a.externalIndex(entry.Index), Term: entry.Term, Data: []byte(typed.FormatSwitchEntry)})
+		a.machine.Apply(Entry{Index: a.externalIndex(entry.Index), Term: entry.Term, Data: []byte(format.DataFormat2Notice)})
 	}
 }
 
@@ -265,12 +240,7 @@ func (a *applier) advance(term, index uint64) {
 	if offset != previousOffset {
 		a.machine.Apply(offsetNotice(index, offset))
 	}
-	if a.typed != nil {
-		if a.typed.changes != nil {
-			a.typed.changes.SetHead(index, offset)
-		}
-		a.typed.FinishIndex(index)
-	}
+	a.machine.advance(index, offset)
 	a.externalApplied.Store(index + offset)
 	a.applied.set(index)
 	a.appliedTerm.set(term)
@@ -300,11 +270,7 @@ func (a *applier) isBehind(committed uint64) bool {
 
 // progress returns a number that changes while entries are being applied, even within one long entry.
 func (a *applier) progress() uint64 {
-	n := a.counts.commands.Load() + a.applied.get()
-	if a.typed != nil {
-		n += a.typed.Stats.ApplySteps.Load()
-	}
-	return n
+	return a.counts.commands.Load() + a.applied.get() + a.traits.steps.Load()
 }
 
 // lastSnapshotTime returns how long the machine's latest Snapshot took.
@@ -330,9 +296,9 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	a.busy.Store(true)
 	defer a.busy.Store(false)
 	a.inUse.Lock()
-	var state Snapshot
+	var method snapshotMethod
 	defer func() {
-		if _, keepsLock := state.(streamedSnapshot); !keepsLock {
+		if method != streamLive {
 			a.inUse.Unlock()
 		}
 	}()
@@ -350,9 +316,12 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if stop != nil && builds.ForeignFrom != 0 {
 		return nil, raft.ErrNothingNewToSnapshot // a command has just made the state a foreign one
 	}
-	state, err := a.snapshotState()
-	if err != nil {
-		return nil, err
+	method, state := a.machine.beginSnapshot()
+	if method == encodeLive {
+		var err error
+		if state, err = a.snapshotState(); err != nil {
+			return nil, err
+		}
 	}
 	if stop == nil && builds.Since != 0 && a.origin.runs(builds.InForce) {
 		builds.Settled = true
@@ -364,12 +333,10 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if stop != nil {
 		builds.StoppedBy, builds.LastCommand = a.origin.build, a.origin.lastChange()
 		s.metadata = s.metadata.WithBuilds(builds)
-		s.wrap = func(w io.Writer) io.Writer {
-			return steppingWriter{cancelableWriter{*stop, w}, &a.typed.Stats.ApplySteps}
-		}
-	} else if a.snapshotMethod() == streamLive {
-		s.wrap = func(w io.Writer) io.Writer { return cancelableWriter{a.rebuilder.node.Gate.Ctx, w} }
-	} else if online && a.snapshotMethod() == encodeLive {
+		s.wrap = func(w io.Writer) io.Writer { return steppingWriter{cancelableWriter{*stop, w}, a.traits.steps} }
+	} else if method == streamLive {
+		s.wrap = func(w io.Writer) io.Writer { return cancelableWriter{a.open, w} }
+	} else if online && method == encodeLive {
 		s.wrap = func(w io.Writer) io.Writer { return &pacedWriter{w: w, stopping: a.stopping, since: time.Now()} }
 	}
 	a.latestSnapshot = workaround.NewSnapshot(s)
@@ -381,25 +348,8 @@ func (a *applier) isReplacing() bool {
 	return a.restoreChunks.Load() != nil || a.origin.switchBegin.Load() != 0
 }
 
-// snapshotMethod returns what rebuilder.chooseMethod has chosen, if there is a choice.
-func (a *applier) snapshotMethod() snapshotMethod {
-	if a.rebuilder == nil {
-		return encodeLive
-	}
-	return snapshotMethod(a.rebuilder.method.Load())
-}
-
 // snapshotState captures the machine's state.
 func (a *applier) snapshotState() (Snapshot, error) {
-	if a.snapshotMethod() == encodeCopy {
-		return a.rebuilder.snapshot(), nil
-	}
-	if a.typed != nil { // the wait for a reader that has the state is not part of the snapshot's time
-		_ = a.typed.View(context.Background(), "", func(any) {}) // only the wait matters
-	}
-	if a.snapshotMethod() == streamLive {
-		return newStreamedSnapshot(a), nil
-	}
 	began := time.Now()
 	a.snapshotBeganAt.Store(&began)
 	s, err := a.machine.Snapshot()
@@ -411,15 +361,6 @@ func (a *applier) snapshotState() (Snapshot, error) {
 	}
 	a.snapshotErr.Store(nil)
 	return s, nil
-}
-
-// recordWrite updates snapshotErr after a snapshot has encoded the state straight into its file. Errors of the disk don't count.
-func (a *applier) recordWrite(err error) {
-	if err == nil {
-		a.snapshotErr.Store(nil)
-	} else if errors.Is(err, ErrDataLoss) {
-		a.snapshotErr.Store(&err)
-	}
 }
 
 // snapshotCause returns the machine's own error if that is why raft's snapshot has failed with err, which raft does not wrap.
@@ -463,11 +404,9 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 		return err
 	}
 	version := header.Metadata.EffectiveVersion()
-	if a.typed != nil {
-		if err := a.typed.checkReplayable(version); err != nil {
-			a.halt(err)
-			return err
-		}
+	if err := a.machine.checkReplayable(version); err != nil {
+		a.halt(err)
+		return err
 	}
 	if err := a.restoreMachine(state, header.Index); err != nil {
 		if errors.Is(err, ErrDataLoss) { // without a halt, raft would try an older snapshot, or fetch this one forever
@@ -491,8 +430,8 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 		a.abortedSnapshots.Add(1)
 	}
 	a.advance(header.Term, header.Index)
-	if lastCommand > header.Metadata.Offset().From && a.typed != nil && a.typed.changes != nil {
-		a.typed.changes.ExtendBackTo(lastCommand)
+	if lastCommand > header.Metadata.Offset().From {
+		a.machine.restored(lastCommand)
 	}
 	a.onConfig()
 	return nil
@@ -500,16 +439,14 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 
 // restoreMachine replaces the machine's state with the one at an index, from a snapshot or an archive.
 func (a *applier) restoreMachine(state io.Reader, index uint64) error {
-	if a.typed != nil {
-		a.typed.clock.beforeRestore(index)
-	}
+	a.traits.clock.beforeRestore(index)
 	return a.machine.Restore(state)
 }
 
 // hasUserData reports whether the state may hold something that a user has put there.
 func (a *applier) hasUserData() bool {
-	if m, ok := a.machine.(commandset.WorkHolder); ok {
-		return m.HasWork()
+	if a.traits.HasUserData != nil {
+		return a.traits.HasUserData()
 	}
 	return a.activity.Load() != nil || a.restores.Load() > 0
 }
@@ -517,8 +454,7 @@ func (a *applier) hasUserData() bool {
 // recordActivity is called before a command is applied. It records the first command of each term that is not housekeeping,
 // and every reinstatement. From these, package membership tells whether the cluster has really been in use.
 func (a *applier) recordActivity(e Entry) {
-	m, ok := a.machine.(commandset.Housekeeper)
-	reinstates := ok && m.IsReinstatement(e.Data)
+	reinstates := a.traits.IsReinstatement != nil && a.traits.IsReinstatement(e.Data)
 	latest := a.activity.Load()
 	noneInTerm := latest == nil || latest.Term < e.Term
 	if reinstates || (noneInTerm && !a.isHousekeeping(e.Data)) {
@@ -528,10 +464,7 @@ func (a *applier) recordActivity(e Entry) {
 
 // isHousekeeping reports whether the nodes have written a command on their own, rather than for a user.
 func (a *applier) isHousekeeping(command []byte) bool {
-	if m, ok := a.machine.(commandset.Housekeeper); ok {
-		return m.IsHousekeeping(command)
-	}
-	return a.typed != nil && typed.IsKindsEntry(command)
+	return a.traits.IsHousekeeping != nil && a.traits.IsHousekeeping(command)
 }
 
 // capture is a request for the state at exactly one log index. Verify uses it to compare all nodes at the same index.

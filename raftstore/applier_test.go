@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
@@ -152,8 +153,9 @@ func TestANodeStopsIfItCannotAdoptTheVersionOfItsCluster(t *testing.T) {
 // setTape is a dispatcher's machine whose commands consist of their command set.
 type setTape struct{ tape }
 
-func (*setTape) NewestCommandSet() uint32           { return 9 }
-func (*setTape) CommandSetOf(command []byte) uint32 { return uint32(command[0]) }
+func (*setTape) Traits() statemachine.Traits {
+	return statemachine.Traits{NewestVersion: 9, VersionOf: func(command []byte) uint32 { return uint32(command[0]) }}
+}
 
 // The storage raises its format by this, so that no earlier release opens a log with such an entry.
 func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
@@ -163,7 +165,7 @@ func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
 		format.EntryProposalBatch: proposal.EncodeList([][]byte{{9}, {9}}),
 		format.EntryRestore:       {9},
 	} {
-		if set := v.commandSetOf(new(entryOfKind(kind, data))); set != 9 {
+		if set := v.versionOf(new(entryOfKind(kind, data))); set != 9 {
 			t.Errorf("an entry of kind %d has the set %d, want 9", kind, set)
 		}
 	}
@@ -312,11 +314,11 @@ func TestAnUnusableCopyIsBlamedOnlyIfNoRestoreHasIntervened(t *testing.T) {
 		g.want("a command", errOnly(node.Do(g.ctx(), "")), nil)
 		a := node.applier
 		a.inUse.Lock()
-		snapshot := a.rebuilder.snapshot()
+		snapshot := a.machine.(*replicatedMachine).rebuilder.snapshot()
 		a.inUse.Unlock()
 		a.restores.Add(restores)
 		assert.ErrorContains(g.t, errOnly(snapshot.WriteTo(io.Discard)), "cannot be built in the background")
-		assert.Equal(g.t, "whether the next snapshot holds up commands", a.rebuilder.failed.Load(), restores == 0)
+		assert.Equal(g.t, "whether the next snapshot holds up commands", a.machine.(*replicatedMachine).rebuilder.failed.Load(), restores == 0)
 		assert.Equal(g.t, "the number of aborted snapshots", a.abortedSnapshots.Load(), 1)
 	})
 }
@@ -337,7 +339,7 @@ func TestACopyIsUnusableIfALaterCommandRemovesWhatDiffers(t *testing.T) {
 		g.t.Cleanup(node.Crash)
 		g.want("put", errOnly(node.Do(g.ctx(), "put")), nil)
 		node.applier.inUse.Lock()
-		snapshot := node.applier.rebuilder.snapshot()
+		snapshot := node.inner.machine.rebuilder.snapshot()
 		node.applier.inUse.Unlock()
 		g.want("take", errOnly(node.Do(g.ctx(), "take")), nil)
 		assert.ErrorContains(g.t, errOnly(snapshot.WriteTo(io.Discard)), "had a different result")
@@ -349,7 +351,7 @@ func TestCommandsGoOnIfAStreamedSnapshotIsNeverWritten(t *testing.T) {
 		node := assert.Must(Replicate(g.ctx(), g.config, func(*int, string) (int, error) { return 0, nil }))
 		g.t.Cleanup(node.Crash)
 		node.applier.inUse.Lock()
-		snapshot := newStreamedSnapshot(node.applier)
+		snapshot := newStreamedSnapshot(node.inner.machine)
 		if dropped {
 			snapshot.Release()
 		} else {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // An archive is a portable snapshot, which is the format of backups. It has these parts:
@@ -49,7 +49,7 @@ type ArchiveMeta struct {
 	// Version is the lowest Config.Version that supports everything in the state; 0
 	// means 1.
 	Version uint32 `json:"version,omitempty"`
-	// DataFormat is the format of a Replicated's state; see Config.DataFormat. 0 means 1.
+	// DataFormat is the format of a Replicated's state. 0 means 1.
 	DataFormat uint32 `json:"dataFormat,omitempty"`
 	// RestoredAt is the entry at which that cluster last restored an archive, or 0 if none is known. An archive from
 	// before that entry may have data that this one lacks.
@@ -98,7 +98,7 @@ func WriteArchive(w io.Writer, meta ArchiveMeta, state io.WriterTo) error {
 	})
 }
 
-// writeArchive writes an unencrypted archive up to its checksum. state must write exactly meta.Size bytes.
+// writeArchive writes an unencrypted archive up to its checksum. writeState must write exactly meta.Size bytes.
 func writeArchive(w io.Writer, meta ArchiveMeta, writeState func(io.Writer) error) error {
 	if meta.DataFormat > format.DataFormat2 {
 		return fmt.Errorf("%w: DataFormat %d; use that of the archive which the state is from", ErrWrongVersion, meta.DataFormat)
@@ -142,7 +142,7 @@ func writeSnapshot(w io.Writer, out ArchiveMeta, meta *raft.SnapshotMeta, state 
 // labeledWriter encrypts an archive, and repeats its head in plain text as a label. That lets a backup script without the
 // key tell whether one archive may replace another. The first Write must be exactly the head.
 type labeledWriter struct {
-	keys *crypt.Keyring
+	keys *storage.Keyring
 	dst  io.Writer
 	out  io.WriteCloser // encrypts into dst; nil until the first Write
 }
@@ -170,7 +170,7 @@ func ReadArchive(r io.Reader, state io.Writer, machine, keyFile string) (Archive
 // ReadArchiveWithTrailer is ReadArchive for an archive from Sidecar.SaveSnapshot. trailer may be nil.
 func ReadArchiveWithTrailer(r io.Reader, state io.Writer, machine, keyFile string, trailer TrailerReader) (_ ArchiveMeta, err error) {
 	defer exportError(&err)
-	keys, err := crypt.ReadKeys(keyFile)
+	keys, err := storage.ReadKeys(keyFile)
 	if err != nil {
 		return ArchiveMeta{}, err
 	}
@@ -180,7 +180,7 @@ func ReadArchiveWithTrailer(r io.Reader, state io.Writer, machine, keyFile strin
 // DescribeArchive returns what an archive says about itself, without verifying it. keyFile is like
 // Config.EncryptionKeyFile. It is needed only for an archive that release 0.6.0 or an earlier one has encrypted.
 func DescribeArchive(archive io.ReaderAt, keyFile string) (ArchiveMeta, error) {
-	if label := crypt.ReadLabel(io.NewSectionReader(archive, 0, 2*maxArchiveMeta)); label != nil {
+	if label := storage.ReadLabel(io.NewSectionReader(archive, 0, 2*maxArchiveMeta)); label != nil {
 		return readArchiveHead(bytes.NewReader(label))
 	}
 	plain, err := DecryptArchive(io.NewSectionReader(archive, 0, math.MaxInt64), keyFile)
@@ -194,7 +194,7 @@ func DescribeArchive(archive io.ReaderAt, keyFile string) (ArchiveMeta, error) {
 // Config.EncryptionKeyFile.
 func DecryptArchive(r io.Reader, keyFile string) (_ io.Reader, err error) {
 	defer exportError(&err)
-	keys, err := crypt.ReadKeys(keyFile)
+	keys, err := storage.ReadKeys(keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func DecryptArchive(r io.Reader, keyFile string) (_ io.Reader, err error) {
 
 // decryptArchive returns the plain text of an archive, which need not be encrypted. Any error but a missing key is an
 // ErrBadSnapshot.
-func decryptArchive(keys *crypt.Keyring, in io.Reader) (io.Reader, error) {
+func decryptArchive(keys *storage.Keyring, in io.Reader) (io.Reader, error) {
 	plain, err := keys.Reader(in)
 	if err != nil && !errors.As(err, new(*errs.KeyError)) {
 		err = fmt.Errorf("%w: %w", ErrBadSnapshot, err)
@@ -213,7 +213,9 @@ func decryptArchive(keys *crypt.Keyring, in io.Reader) (io.Reader, error) {
 
 // readEncryptedArchive is readArchive for an archive that may be encrypted. If the archive is valid and trailer is not nil,
 // it then passes the rest to trailer.
-func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, machine string, trailer TrailerReader) (ArchiveMeta, error) {
+func readEncryptedArchive(
+	keys *storage.Keyring, in io.Reader, state io.Writer, machine string, trailer TrailerReader,
+) (ArchiveMeta, error) {
 	plain, err := decryptArchive(keys, in)
 	if err != nil {
 		return ArchiveMeta{}, err

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // Damaged archives are refused with a typed error.
@@ -78,13 +78,13 @@ func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
 	}
 }
 
-func archiveKeys(t *testing.T) *crypt.Keyring {
+func archiveKeys(t *testing.T) *storage.Keyring {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(file, []byte(strings.Repeat("abcd", 10)+"abA=\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	keys, err := crypt.ReadKeys(file)
+	keys, err := storage.ReadKeys(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A backup is normally one of raft's snapshots, taken for the purpose and converted into an archive (see archive.go). A
@@ -180,7 +179,7 @@ func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
 			agreeing++
 			continue
 		}
-		reply, err := ar.peers.Call(ctx, raftnode.PeerOf(srv), "Position", wire.Request{})
+		reply, err := ar.peers.Call(ctx, raftnode.PeerOf(srv), "Position", peerrpc.Request{})
 		// A node with an empty log may have lost its data, so it does not count.
 		if err == nil && reply.Index > 0 && !logEnd.Before(format.Position{Term: reply.Term, Index: reply.Index}) {
 			agreeing++
@@ -244,7 +243,8 @@ func (ar *archiver) fetchArchive(ctx context.Context, leader raftnode.Peer) (arc
 	return archive, nil
 }
 
-// serveArchive sends this node's state to a member that cannot write its log. To decline, it sends nothing.
+// serveArchive sends this node's state to a member that cannot write its log, or whose own state may differ. To decline, it sends
+// nothing.
 func (ar *archiver) serveArchive(conn net.Conn, from string) {
 	if !ar.node.Gate.Enter() {
 		return

@@ -14,9 +14,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Only n1 and n2 had stored the last command, so n3 agrees with what is left on n1.
@@ -25,7 +25,7 @@ func TestANodeThatHasLostDataDoesNotVouchForItsOwnBackup(t *testing.T) {
 		g.want("the snapshot", g.SaveSnapshot(g.ctx(), io.Discard), nil)
 		lost := g.node.Position()
 		lost.Index++
-		ahead := reports(func(r *wire.Reply) { r.Index = lost.Index })
+		ahead := reports(func(r *peerrpc.Reply) { r.Index = lost.Index })
 		ahead.hello = func(h *liveness.Hello) { h.CallerLog = lost }
 		g.n2.play(ahead)
 		g.open()

@@ -16,8 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
-// Only the build in force acts as the leader of a Replicated, and only with an exact state. This file tells whether a node meets that
-// rule. takeover.go has what the winner of an election does otherwise, and switch.go changes the build in force.
+// Only the build in force acts as the leader, and only with an exact state; see traits.switchesBuilds. This file tells whether a node
+// meets that rule. takeover.go has what the winner of an election does otherwise, and switch.go changes the build in force.
 // internal/build/DESIGN.md has the terms and the reasons.
 
 // buildGuard knows the members' builds, and whether this node may act as the leader.
@@ -61,7 +61,9 @@ func (g *buildGuard) votersBuilds() (builds []format.Build) {
 }
 
 // inEffect reports whether a build is in force.
-func (g *buildGuard) inEffect() bool { return g.applier.typed != nil && g.applier.builds().Since != 0 }
+func (g *buildGuard) inEffect() bool {
+	return g.applier.traits.switchesBuilds && g.applier.builds().Since != 0
+}
 
 // mayAct reports whether this node's build and state allow it to act as the leader.
 func (g *buildGuard) mayAct() bool {

@@ -10,15 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// A node of a Replicated that stops cleanly may come back as another build. So it leaves its exact state to the other nodes, and in
-// a snapshot. This file has those two steps of Close, the same snapshot for an idle node, and the step of Open that keeps such a
-// snapshot from blocking a rollback.
+// A node that stops cleanly may come back as another build. So it leaves its exact state to the other nodes, and in
+// a snapshot. This file has those two steps of Close.
 
 // handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
 // the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
@@ -126,7 +122,7 @@ func (co *compactor) saveExactState(ctx context.Context) error {
 	return co.unlessSaved(co.applier.snapshotCause(co.save(math.MaxUint64), errBefore))
 }
 
-// rollbackSnapshot returns the ID of the newest snapshot that is not from a stop of this build, or nil; see allowRollback.
+// rollbackSnapshot returns the ID of the newest snapshot that is not from a stop of this build, or nil.
 func (co *compactor) rollbackSnapshot() *string {
 	list, _ := co.storage.Snapshots.List() // after an error, the snapshot fails too
 	for _, m := range list {
@@ -136,32 +132,6 @@ func (co *compactor) rollbackSnapshot() *string {
 		}
 	}
 	return nil
-}
-
-// A node whose state is smaller than maxIdleState bytes saves it once no command has come for one or two times idleTime.
-const (
-	maxIdleState = 1 << 20
-	idleTime     = 750 * time.Millisecond
-)
-
-// saveWhileIdle takes the snapshot of a stop whenever a small state is at rest, until the node closes. So a node that is killed then
-// can come back as another build too.
-func (co *compactor) saveWhileIdle() {
-	a, ctx := co.applier, co.node.Gate.Ctx
-	for seen := uint64(0); a.applied.wait(ctx, seen+1, nil) == nil; {
-		seen = a.applied.get()
-		changed := a.origin.lastChange()
-		if !retry.Sleep(ctx, idleTime) {
-			return
-		}
-		if a.origin.lastChange() != changed || !co.isUnsaved() || a.isReplacing() || co.storage.Problem() != "" {
-			continue
-		}
-		// A slow snapshot would hold up the next commands, and so make the other nodes idle.
-		if a.lastSnapshotTime() < idleTime && co.latestSnapshotSize() < maxIdleState && a.typed.IsSmallerThan(ctx, maxIdleState) {
-			_ = co.saveExactState(context.Background()) // raft logs a failure, and the node reports one of the machine
-		}
-	}
 }
 
 // steppingWriter splits what it writes, and counts each part in steps.
@@ -180,57 +150,4 @@ func (w steppingWriter) Write(p []byte) (n int, err error) {
 		w.steps.Add(1)
 	}
 	return n, nil
-}
-
-// allowRollback deletes the snapshots that the next build has taken at its stops, if this one cannot read them and the log makes up
-// for them. The node then replays that build's commands, and has a foreign state. It must be called before raft starts.
-func (o *opener) allowRollback() error {
-	if o.applier.typed == nil {
-		return nil
-	}
-	list, err := o.storage.Snapshots.List()
-	if err != nil {
-		return err
-	}
-	unreadable := 0
-	for unreadable < len(list) && o.blocksRollback(list[unreadable].ID) {
-		unreadable++
-	}
-	if unreadable == 0 || !logLeadsOn(o.storage.Log, list[unreadable:], list[0].Index) {
-		return nil
-	}
-	o.log.Warn("raftstore: this release cannot read the snapshot that its successor has left, so it replays the log instead")
-	for _, m := range list[:unreadable] {
-		if err := o.storage.Snapshots.Delete(m.ID); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// blocksRollback reports whether a snapshot is from the stop of this build's successor, and has data that this build would lose.
-func (o *opener) blocksRollback(id string) bool {
-	_, file, err := o.storage.Snapshots.Open(id)
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	header, state, err := format.OpenSnapshot(file)
-	if err != nil {
-		return false
-	}
-	b := header.Metadata.CurrentBuilds()
-	own := o.builds.own()
-	hasRun := slices.Contains(b.Earlier, own) || b.InForce == own // the successor may have handed over to it
-	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != own && errors.Is(o.applier.typed.newEmpty().Restore(state), ErrDataLoss)
-}
-
-// logLeadsOn reports whether the log has all entries up to an index, from the first of the snapshots on, or from its beginning if
-// there is none.
-func logLeadsOn(log raft.LogStore, snapshots []*raft.SnapshotMeta, until uint64) bool {
-	next := uint64(1)
-	if len(snapshots) > 0 {
-		next += snapshots[0].Index
-	}
-	return log.GetLog(next, new(raft.Log)) == nil && log.GetLog(until, new(raft.Log)) == nil
 }

@@ -37,10 +37,10 @@ type exitState struct {
 // second Close waits for the first.
 //
 // A Replicated also takes a snapshot, so that the next release replays none of its
-// commands, and returns ErrNotSaved if it cannot. ctx does not bound that, and is ignored
-// if it has already ended, as that of signal.NotifyContext has.
+// commands, and returns ErrNotSaved if it cannot. ctx does not bound that snapshot. A Replicated
+// ignores a ctx that has already ended, so you can pass the one from signal.NotifyContext.
 func (s *Store) Close(ctx context.Context) error {
-	if ctx.Err() != nil && s.applier.typed != nil && !s.exit.crashed.Load() {
+	if ctx.Err() != nil && s.applier.traits.switchesBuilds && !s.exit.crashed.Load() {
 		ctx = context.WithoutCancel(ctx)
 	}
 	if !s.exit.begun.Swap(true) {
@@ -80,7 +80,7 @@ func (s *Store) Err() error {
 func (st *stopper) shutdown(ctx context.Context) error {
 	// 1. Reject new calls, and let the running ones finish while raft can still complete them. A switch of builds is such a
 	// call, so a handover that may need one comes first.
-	st.announceStop(ctx)
+	st.applier.machine.beforeStop(ctx)
 	st.handOverBeforeStop(ctx)
 	st.node.LeaderTasks.Close()
 	st.node.Gate.Close()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestCloseWaitsForRunningCommandsAndLeaderTasks(t *testing.T) {
@@ -41,7 +41,7 @@ func TestAClosingNodeRefusesNewCallsAndStillFinishesTheOthers(t *testing.T) {
 		g.play(storesAfter(func() { time.Sleep(time.Second) }))
 		command := g.begin(func() error { return g.do("x") })
 		closed := g.begin(func() error { return g.Close(g.ctx()) })
-		g.want("a forwarded command", errOnly(g.n2.call("Propose", wire.Request{Data: []byte("y")})), ErrNoLeader)
+		g.want("a forwarded command", errOnly(g.n2.call("Propose", peerrpc.Request{Data: []byte("y")})), ErrNoLeader)
 		g.want("a read", g.read(), ErrClosed)
 		g.want("VerifyLeader", g.VerifyLeader(g.ctx()), ErrClosed)
 		g.want("Verify", errOnly(g.Verify(g.ctx())), ErrClosed)

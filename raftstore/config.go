@@ -6,19 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"time"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/timedlog"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/memory"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // Peer is a node: its id, which never changes, and its address.
@@ -122,9 +123,6 @@ type Config struct {
 	Conversions []Conversion
 	// Setup prepares the state of a Replicated and rebuilds its caches; see SetupWith. Optional.
 	Setup Setup
-	// Embedded is a second state machine that shares the log and the snapshots of a Replicated. backend.Replicate sets
-	// it, and most programs leave it nil. Each node needs its own value.
-	Embedded embedded.Machine
 	// BackgroundSnapshots gives a Replicated of any size the snapshots that a large one has by default, and makes the nodes compare
 	// their states regularly. Such a snapshot holds up no commands, because it is built in a second copy of the state, from the previous
 	// snapshot and the log. So apply and Setup are called again, and concurrently, and must have no side effects.
@@ -203,7 +201,12 @@ type Config struct {
 	Transport Transport
 	// Hooks are for tests. Leave them empty in production.
 	Hooks Hooks
+
+	embeddedSlot //nolint:unused // backend.Replicate puts its state machine here, through statemachine.Embed
 }
+
+// embeddedSlot lets Config embed the slot without exporting a field.
+type embeddedSlot = statemachine.Slot //nolint:unused // package statemachine calls its promoted method
 
 // DiskOp describes a write that is about to happen.
 type DiskOp struct {
@@ -245,7 +248,7 @@ func (c Config) withDefaults() Config {
 	c.LogStore = cmp.Or(c.LogStore, WAL)
 	c.JoinHelp = cmp.Or(c.JoinHelp, "to rejoin, start it with an empty DataDir and no Peers, and call Join on a member")
 	c.MaxCommandBytes = cmp.Or(c.MaxCommandBytes, 1<<20)
-	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 30*time.Second)
+	c.SnapshotInterval = min(cmp.Or(c.SnapshotInterval, 30*time.Second), math.MaxInt64/2) // jitter can double it
 	c.VerifyInterval = cmp.Or(c.VerifyInterval, time.Minute)
 	c.KeyRetention = cmp.Or(c.KeyRetention, 24*time.Hour)
 	c.MaxKeys = cmp.Or(c.MaxKeys, 100_000)
@@ -253,7 +256,7 @@ func (c Config) withDefaults() Config {
 	c.SnapshotRetain = cmp.Or(c.SnapshotRetain, 2)
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, 10*time.Millisecond)
 	c.DiskDeadline = cmp.Or(c.DiskDeadline, 5*c.Profile.Heartbeat)
-	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default()))
+	c.Logger = syncutil.NewTimedLogger(cmp.Or(c.Logger, slog.Default()))
 	if c.Transport == nil {
 		c.Transport = TCP{}
 	}
@@ -277,7 +280,7 @@ func (c Config) Check() error {
 		_, tlsErr := network.NewTLSFiles(network.TLSPaths(*c.TLS), c.NodeID)
 		err = errors.Join(err, tlsErr)
 	}
-	_, keysErr := crypt.ReadKeys(c.EncryptionKeyFile)
+	_, keysErr := storage.ReadKeys(c.EncryptionKeyFile)
 	return errors.Join(err, keysErr)
 }
 
@@ -301,6 +304,9 @@ func (c Config) validate() error {
 	}
 	if c.KeyRetention < 0 || c.MaxKeys < 0 {
 		return errors.New("raftstore: KeyRetention and MaxKeys must not be negative")
+	}
+	if c.SnapshotInterval < 0 {
+		return errors.New("raftstore: SnapshotInterval must not be negative")
 	}
 	if len(c.Build) > maxBuildBytes || !utf8.ValidString(c.Build) {
 		return fmt.Errorf("raftstore: Build must be text of at most %d bytes, such as the hash of a commit", maxBuildBytes)
@@ -326,7 +332,7 @@ func (c Config) needsLocalPeers() bool {
 
 // checkExposure refuses an unprotected port that other hosts can reach.
 func (c Config) checkExposure() error {
-	if host, _, err := net.SplitHostPort(c.BindAddr); err == nil && c.needsLocalPeers() && !address.IsLoopback(host) {
+	if host, _, err := net.SplitHostPort(c.BindAddr); err == nil && c.needsLocalPeers() && !netutil.IsLoopback(host) {
 		return fmt.Errorf("raftstore: other hosts can reach %s, and without TLS they could read and change the log: "+
 			"set Config.TLS, or allow it explicitly (Config.AllowPlaintext)", c.BindAddr)
 	}

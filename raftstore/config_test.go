@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,11 @@ func TestTimersMatchWhateverTheirLease(t *testing.T) {
 	const timeout = 200 * time.Millisecond
 	announced := liveness.Timers{Name: "lan", Heartbeat: timeout, Election: timeout, Lease: timeout / 2}
 	assert.Equal(t, "whether the timers that release 0.9.0 announces match", announced.Matches(liveness.Timers(LAN)), true)
+}
+
+func TestTheLongestSnapshotIntervalDoesNotOverflowWithItsJitter(t *testing.T) {
+	interval := Config{SnapshotInterval: math.MaxInt64}.withDefaults().SnapshotInterval
+	assert.Equal(t, "whether twice the interval is longer", 2*interval > interval, true)
 }
 
 func TestOpenRefusesSettingsThatCannotWork(t *testing.T) {
@@ -31,6 +37,7 @@ func TestOpenRefusesSettingsThatCannotWork(t *testing.T) {
 		{func(c *Config) { c.MaxCommandBytes = maxFrame + 1 }, "MaxCommandBytes"},
 		{func(c *Config) { c.KeyRetention = -1 }, "must not be negative"},
 		{func(c *Config) { c.MaxKeys = -1 }, "must not be negative"},
+		{func(c *Config) { c.SnapshotInterval = -1 }, "must not be negative"},
 		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n/2", "b"}} }, "peer id"},
 		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n1", "b"}} }, "peer id"},
 		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n2", "a"}} }, "peer address"},

@@ -56,5 +56,5 @@
 // [Store.Close] hands leadership over before it stops the node. If the leader's process is
 // killed, the followers notice at once, because its connections break and its port refuses
 // new ones, and they elect a new leader without waiting for a timeout. If the leader stops
-// responding, the timeouts of the [Profile] apply. internal/liveness/DESIGN.md explains why this is safe.
+// responding, the timeouts of the [Profile] apply.
 package raftstore

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // Duties keep leadership on a node that can do the leader's work. This file has the node's own registry of duties, and the
@@ -130,7 +130,7 @@ type duties struct {
 // comparing pointers tells whether the duties have changed.
 type heldDuties struct {
 	names    []string
-	settings []wire.Setting
+	settings []peerrpc.Setting
 	watched  []*Duty // the duties with Fit, Yielded or Unconfirmed; the others are checked only for a handover
 	hasFit   bool    // at least one has Fit
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestAnUnconfirmedDutyIsAWarningUntilItIsDone(t *testing.T) {
@@ -33,10 +33,10 @@ func TestALeaderWithoutASuccessorForAResignedDutyGoesOn(t *testing.T) {
 }
 
 func TestTheSettingsOfADutyAreComparedOnlyAmongItsNodes(t *testing.T) {
-	with := func(hash uint32) *wire.Fitness {
-		return &wire.Fitness{Duties: []string{"work"}, Settings: []wire.Setting{{Duty: "work", Name: "role", Hash: hash}}}
+	with := func(hash uint32) *peerrpc.Fitness {
+		return &peerrpc.Fitness{Duties: []string{"work"}, Settings: []peerrpc.Setting{{Duty: "work", Name: "role", Hash: hash}}}
 	}
 	own := with(1)
-	all := map[string]*wire.Fitness{"n1": own, "n2": with(2), "n3": {}, "n4": {}, "n5": {}}
+	all := map[string]*peerrpc.Fitness{"n1": own, "n2": with(2), "n3": {}, "n4": {}, "n5": {}}
 	assert.Elements(t, "the settings that differ", minoritySettings(own, all), []string{"role of work"})
 }

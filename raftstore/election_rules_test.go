@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestTermsAndVotesSurviveARestart(t *testing.T) {
@@ -79,7 +79,7 @@ func TestALateProofOfDeathDoesNotDeposeTheNextLeader(t *testing.T) {
 func TestACandidateWaitsWhileAnotherCollectsVotes(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		const canvassing = 5 // see package election
-		g.n3.play(reports(func(r *wire.Reply) { r.Stage = canvassing }))
+		g.n3.play(reports(func(r *peerrpc.Reply) { r.Stage = canvassing }))
 		fallSilent := g.n2.lead()
 		fallSilent()
 		g.until("its timer", func() bool { return g.Status().Role != Follower })

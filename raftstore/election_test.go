@@ -9,8 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 )
@@ -28,7 +27,7 @@ func TestAFailoverOnSlowDisksCostsOneTerm(t *testing.T) {
 }
 
 func TestAFailoverCostsOneTermOnAnyDiskAndLink(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	for seed, under := range []conditions{
 		{profile: raftstore.LAN},
@@ -149,7 +148,7 @@ func TestTheElectionTimeoutFollowsTheDisks(t *testing.T) {
 
 func TestFailingElectionsAreReportedWithTheSyncTime(t *testing.T) {
 	clustertest.InVirtualTime(t, func(t *testing.T) {
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN}, 1, func(cfg *raftstore.Config) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		})

@@ -13,19 +13,18 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A node is eligible to lead if it keeps up with the log, and if the program's own checks (Config.Fit and Duty.Fit) pass. A
 // leader that looks for a successor has the candidates run these checks on demand. Each node also runs them regularly, and
 // reports the result to the members that poll it, for Member.CannotLead.
 //
-// That report, a wire.Fitness, also carries the node's notes and the hashes of its settings. They are handled in
+// That report, a peerrpc.Fitness, also carries the node's notes and the hashes of its settings. They are handled in
 // settings.go.
 
 // eligibilityChecker finds out whether this node could take over as the leader.
@@ -45,7 +44,7 @@ type eligibilityChecker struct {
 	converter  *converter
 	findings   *findings
 
-	settings []wire.Setting // hashes of the settings that should be equal on all nodes
+	settings []peerrpc.Setting // hashes of the settings that should be equal on all nodes
 	state    eligibilityState
 }
 
@@ -66,7 +65,7 @@ var ErrOutage = errors.New("there is an outage")
 // eligibilityState is what this node knows about its own eligibility.
 type eligibilityState struct {
 	latest   atomic.Pointer[checkResult] // nil before the first check
-	checking longlock.Mutex              // held while checkSelf runs the program's checks
+	checking syncutil.Mutex              // held while checkSelf runs the program's checks
 
 	mu         sync.Mutex // guards the fields below
 	catchUp    liveness.CatchUpTracker
@@ -97,7 +96,7 @@ func (ec *eligibilityChecker) checkMembers(ctx context.Context) {
 		p := raftnode.PeerOf(srv)
 		if peer, _ := ec.liveness.Member(p.ID); peer.Up {
 			wg.Go(func() {
-				_, _ = ec.peers.Call(checkCtx, p, "Able", wire.Request{Fitness: true}) // the poll below fetches the result
+				_, _ = ec.peers.Call(checkCtx, p, "Able", peerrpc.Request{Fitness: true}) // the poll below fetches the result
 				ec.liveness.RefreshEligibility(ctx, p.ID)
 			})
 		}
@@ -109,14 +108,13 @@ func (ec *eligibilityChecker) checkMembers(ctx context.Context) {
 	go func() { wg.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-ctx.Done():
-	case <-time.After(shutdownTimeout): // the program's functions may ignore their context
+	case <-ctx.Done(): // the program's functions may ignore their context
 	}
 }
 
 // Able serves a leader's question whether this node could lead with req.Duties, and fails if it could not. With
 // req.Fitness, the call is from CheckMembers instead, and only refreshes the result that this node reports.
-func (svc *service) Able(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Able(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	reply.Duties = len(req.Duties) // tells the caller that this release has considered them
 	return svc.run(req, reply, func(ctx context.Context) error {
 		if req.Fitness {
@@ -272,13 +270,13 @@ func (ec *eligibilityChecker) ineligibleReason() string {
 }
 
 // report returns what this node tells the members that poll it.
-func (ec *eligibilityChecker) report() *wire.Fitness {
+func (ec *eligibilityChecker) report() *peerrpc.Fitness {
 	duties := ec.duties.current()
 	var standing *build.Standing
-	if ec.applier.typed != nil {
+	if ec.applier.traits.switchesBuilds {
 		standing = ec.logic.standing()
 	}
-	return &wire.Fitness{
+	return &peerrpc.Fitness{
 		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
 		Committed: ec.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(ec.settings, duties.settings),
 		Notes: ec.notes.all(), Check: ec.describeCheck(), Converted: ec.converter.conversion.completedAt.Load(),
@@ -287,12 +285,12 @@ func (ec *eligibilityChecker) report() *wire.Fitness {
 }
 
 // describeCheck returns the latest result of the program's checks, as it appears in the report.
-func (ec *eligibilityChecker) describeCheck() wire.Check {
+func (ec *eligibilityChecker) describeCheck() peerrpc.Check {
 	latest := ec.latestCheck()
 	if latest != nil && latest.outage {
-		return wire.Check{Outage: latest.reason}
+		return peerrpc.Check{Outage: latest.reason}
 	}
-	return wire.Check{Passed: latest != nil && latest.passed}
+	return peerrpc.Check{Passed: latest != nil && latest.passed}
 }
 
 // downgradeOutages moves each member's ErrOutage from CannotLead to Warning. It changes nothing if a voter has passed its
@@ -300,7 +298,7 @@ func (ec *eligibilityChecker) describeCheck() wire.Check {
 func (ec *eligibilityChecker) downgradeOutages(members []Member) {
 	outages := make([]string, len(members))
 	for i, m := range members {
-		var c wire.Check
+		var c peerrpc.Check
 		if m.ID == ec.node.ID {
 			c = ec.describeCheck()
 		} else if peer, _ := ec.liveness.Member(m.ID); peer.Up && peer.Eligibility != nil {

@@ -8,13 +8,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestTheAnswerOfAPreviousProcessDoesNotCount(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.until("n2 to be fit", func() bool { return g.statusOf("n2").CannotLead == "" })
-		g.n2.play(reports(func(*wire.Reply) { g.hang() }))
+		g.n2.play(reports(func(*peerrpc.Reply) { g.hang() }))
 		g.n2.hangUp()
 		synctest.Wait()
 		g.wantText("its state", g.statusOf("n2").CannotLead, "yet to report")
@@ -26,7 +26,7 @@ func TestAFollowerThatHasAppliedAllItHasReceivedMayStillBeBehind(t *testing.T) {
 		g.n2.replicate(raft.Log{Data: []byte("x")})
 		g.n2.commit()
 		g.until("it to be fit", func() bool { return g.statusOf("n1").CannotLead == "" })
-		g.n2.play(reports(func(r *wire.Reply) { r.Fitness.Committed = g.AppliedIndex() + 13_000 }))
+		g.n2.play(reports(func(r *peerrpc.Reply) { r.Fitness.Committed = g.AppliedIndex() + 13_000 }))
 		g.n2.hangUp()
 		time.Sleep(10 * time.Millisecond)
 		g.CheckMembers(g.within(10 * time.Millisecond))
@@ -36,7 +36,7 @@ func TestAFollowerThatHasAppliedAllItHasReceivedMayStillBeBehind(t *testing.T) {
 
 func TestTheNoteOfADeadMemberIsMarkedAsDown(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.n2.play(reports(func(r *wire.Reply) { r.Fitness = &wire.Fitness{Notes: map[string]string{"topic": "text"}} }))
+		g.n2.play(reports(func(r *peerrpc.Reply) { r.Fitness = &peerrpc.Fitness{Notes: map[string]string{"topic": "text"}} }))
 		g.until("the note of n2", func() bool { return g.Notes("topic")["n2"] == Note{Text: "text"} })
 		g.n2.die()
 		time.Sleep(10 * time.Second)

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // This file has the package's errors, and Retry, which acts on what they say about a command's outcome.
@@ -131,6 +129,9 @@ var (
 	// ErrTooManyKeys: the cluster cannot remember another idempotency key; see Config.MaxKeys. Not executed.
 	ErrTooManyKeys = errs.ErrTooManyKeys
 
+	// ErrKindDisabled: the command's kind is switched off; see Store.DisableKind. Not executed, and its key is not used up.
+	ErrKindDisabled = errs.ErrKindDisabled
+
 	// ErrMemoryFull: a voter's live heap is above half of its limit, which is GOMEMLIMIT or comes from its cgroup, and the
 	// command may add to the state. See Kind.FreesMemory, GrowthChecker and Store.LiftRefusal. Not executed.
 	ErrMemoryFull = errs.ErrMemoryFull
@@ -183,31 +184,6 @@ func (e *NotLeaderError) Error() string {
 
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
-
-// CommandError is returned by Do if the apply function returned an error. errors.Is matches that
-// error, and those that it wraps, by their texts. errors.As can't match them, and the command's result
-// is the zero value. If callers need details, return them as a result, without an error.
-type CommandError struct {
-	Text   string    // the text of the error that apply returned
-	causes *[]string // a pointer, so that the struct is comparable
-}
-
-func (e *CommandError) Error() string { return e.Text }
-
-// Is reports whether target has the text of the error, or of one that it wrapped. The command may
-// have run on another node, which has only sent the texts.
-func (e *CommandError) Is(target error) bool {
-	text := typed.ToValidUTF8(target.Error())
-	return text == e.Text || (e.causes != nil && slices.Contains(*e.causes, text))
-}
-
-// lostResult is an ErrResultLost whose value is the reason. It also matches ErrOutcomeUnknown.
-type lostResult string
-
-var _ interface{ Unwrap() []error } = lostResult("")
-
-func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
-func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
 // exportError makes errors.As find a DamagedError or KeyError in *err. The internal packages cannot import this one, so
 // they return types of their own with the same fields. Every exported function that reads stored data defers exportError.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
@@ -20,21 +19,15 @@ import (
 // from then on, and package membership raises older data to it. See "The floor" in DESIGN.md.
 
 // oldestVersions returns the oldest command set and data format in which a node with this machine writes.
-func oldestVersions(m Machine) (oldest membership.Versions) {
-	if _, ok := m.(*replicatedMachine); ok {
-		oldest.DataFormat = format.DataFormat2
-	}
-	if m, ok := m.(commandset.Machine); ok {
-		oldest.CommandSet = m.OldestCommandSet()
-	}
-	return oldest
+func (t *traits) oldestVersions() membership.Versions {
+	return membership.Versions{CommandSet: t.OldestVersion, DataFormat: t.dataFormat}
 }
 
 // floor returns what this node requires of its peers, given its node.json.
 func (o *opener) floor(info storage.NodeInfo) liveness.Floor {
-	oldest := oldestVersions(o.applier.machine)
+	oldest := o.applier.traits.oldestVersions()
 	return liveness.Floor{
-		CommandSet: oldest.CommandSet, Replicated: o.applier.typed != nil, InFormat1: info.DataFormat < oldest.DataFormat,
+		CommandSet: oldest.CommandSet, NamesBuild: o.applier.traits.switchesBuilds, InFormat1: info.DataFormat < oldest.DataFormat,
 		Upgraded: info.Release > 0,
 	}
 }

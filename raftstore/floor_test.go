@@ -15,20 +15,20 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // flooredTape is a tape whose versions are command sets. A command is stamped with the set in use.
 type flooredTape struct{ *tape }
 
-var _ commandset.Machine = flooredTape{}
-
-func (flooredTape) OldestCommandSet() uint32 { return commandset.Oldest }
+func (flooredTape) Traits() statemachine.Traits {
+	return statemachine.Traits{OldestVersion: commandset.Oldest}
+}
 
 func (flooredTape) Stamp(data []byte, version uint32) []byte { return append(data, byte(version)) }
 
@@ -228,7 +228,7 @@ func (g *rig) wantRefused(reason string) {
 	_, err := g.n3.monitor.Probe(g.ctx(), realNode)
 	g.want("a connection from n3", err, ErrRefused)
 	assert.Contains(g.t, err, reason, "; upgrade it")
-	assert.Equal(g.t, "whether n3 can call the node", errOnly(g.n3.call("Position", wire.Request{})) == nil, false)
+	assert.Equal(g.t, "whether n3 can call the node", errOnly(g.n3.call("Position", peerrpc.Request{})) == nil, false)
 }
 
 // wantAccepted checks that n3 gets the log and may connect.
@@ -267,7 +267,7 @@ func TestALaterStartSucceedsBesideAnOldMemberAndRefusesIt(t *testing.T) {
 func TestAMemberThatTurnsOutToBeOldLosesItsConnections(t *testing.T) {
 	eachCase(t, withRig, oldPeers, func(g *rig, old oldPeer) {
 		g.found(old.program)
-		g.want("a call of n3", errOnly(g.n3.call("Position", wire.Request{})), nil)
+		g.want("a call of n3", errOnly(g.n3.call("Position", peerrpc.Request{})), nil)
 		g.n3.play(old.script)
 		g.n3.monitor.RenewHello() // leaves the other connections open
 		g.wantRefused(old.reason)
@@ -306,7 +306,7 @@ func TestARefusedMemberThatIsInAnotherClusterIsAskedForRecoveries(t *testing.T) 
 
 func TestARefusedMemberIsNoSuccessor(t *testing.T) {
 	withRefusedMember(t, func(g *rig, _ script) {
-		ineligible := reports(func(r *wire.Reply) { r.CannotLead = "no Mesos" })
+		ineligible := reports(func(r *peerrpc.Reply) { r.CannotLead = "no Mesos" })
 		g.n2.play(script{hello: thisRelease.hello, calls: ineligible.calls})
 		assert.Equal(g.t, "the successor", g.election.ChooseSuccessor(g.ctx(), g.node.Raft.CurrentTerm(), g.node.Position()), "n2")
 	})
@@ -394,7 +394,7 @@ func TestALeaderOfOldDataStampsNoCommandBelowTheFloor(t *testing.T) {
 	withRig(t, func(g *rig) {
 		commit := g.awaitMetadataEntry(withCommandSets)
 		own := g.begin(func() error { return g.do("a") })
-		forwarded := g.begin(func() error { return errOnly(g.n2.call("Propose", wire.Request{Data: []byte("a")})) })
+		forwarded := g.begin(func() error { return errOnly(g.n2.call("Propose", peerrpc.Request{Data: []byte("a")})) })
 		commit()
 		g.want("the commands", errors.Join(own(), forwarded()), nil)
 		g.wantState("a\x0ca\x0c")
@@ -417,7 +417,7 @@ func TestALeaderOfOldDataAppendsNoCommandBeforeTheSwitch(t *testing.T) {
 
 // nextLeader is the script of a peer that does not let the node lead after its start, and serves its reads.
 func nextLeader(hello func(*liveness.Hello)) script {
-	return script{hello: hello, abstains: true, calls: replies{"ReadIndex": func(_ *wire.Request, r *wire.Reply) { r.Index = 1 }}}
+	return script{hello: hello, abstains: true, calls: replies{"ReadIndex": func(_ *peerrpc.Request, r *peerrpc.Reply) { r.Index = 1 }}}
 }
 
 // A leader of release 0.9.0 keeps the old command set for as long as a member is absent.
@@ -436,7 +436,7 @@ func TestAFollowerForwardsNothingBelowTheFloor(t *testing.T) {
 		waiting := g.begin(func() error { return g.do("b") })
 		assert.Equal(g.t, "the forwarded commands", g.n2.count("Propose"), 0)
 		raised := *g.applier.metadata.Load()
-		raised.Version, raised.DataFormat = commandset.Oldest, oldestVersions(g.applier.machine).DataFormat
+		raised.Version, raised.DataFormat = commandset.Oldest, g.applier.traits.dataFormat
 		g.n2.replicate(raised.Entry())
 		g.n2.commit()
 		g.want("a command that has waited", waiting(), nil)
@@ -447,24 +447,25 @@ func TestAFollowerForwardsNothingBelowTheFloor(t *testing.T) {
 
 // otherEmbedded is an embedded machine with versions of its own, which returns the version of each entry.
 type otherEmbedded struct {
-	embedded.Machine
+	statemachine.Embedded
 	version uint32
-	host    embedded.Host
+	host    statemachine.Host
 }
 
-func (m *otherEmbedded) Version() uint32        { return m.version }
-func (m *otherEmbedded) Attach(h embedded.Host) { m.host = h }
-func (m *otherEmbedded) Snapshot() []byte       { return []byte{1} }
-func (m *otherEmbedded) Restore([]byte) error   { return nil }
+func (m *otherEmbedded) Version() uint32            { return m.version }
+func (m *otherEmbedded) OldestVersion() uint32      { return 0 }
+func (m *otherEmbedded) Attach(h statemachine.Host) { m.host = h }
+func (m *otherEmbedded) Snapshot() []byte           { return []byte{1} }
+func (m *otherEmbedded) Restore([]byte) error       { return nil }
 
-func (m *otherEmbedded) Apply(e embedded.Entry, _ func(any) error) ([]byte, error) {
+func (m *otherEmbedded) Apply(e statemachine.Entry, _ func(any) error) ([]byte, error) {
 	return []byte{byte(e.Version)}, nil
 }
 
 // embeddedBackend is one whose versions are command sets.
 type embeddedBackend struct{ *otherEmbedded }
 
-func (embeddedBackend) OldestCommandSet() uint32 { return commandset.Oldest }
+func (embeddedBackend) OldestVersion() uint32 { return commandset.Oldest }
 
 func withEmbedded(version uint32) script {
 	return release(func(h *liveness.Hello) { h.EmbeddedVersion = version })
@@ -480,7 +481,7 @@ func (g *rig) stampedSet(m *otherEmbedded) uint32 {
 func TestAnEmbeddedBackendHasNoCommandSetUntilAllMembersHaveOne(t *testing.T) {
 	withRig(t, func(g *rig) {
 		m := &otherEmbedded{version: 13}
-		g.config.Embedded = embeddedBackend{m}
+		statemachine.Embed(&g.config, embeddedBackend{m})
 		g.found(replicatedSum)
 		for _, version := range []uint32{0, 12, 13} {
 			g.n2.play(withEmbedded(13))
@@ -496,7 +497,8 @@ func TestAnEmbeddedBackendHasNoCommandSetUntilAllMembersHaveOne(t *testing.T) {
 // leaveEmbeddedEntry leaves the node stopped with an entry of the command set 9, and n3 down.
 func (g *rig) leaveEmbeddedEntry() {
 	m := &otherEmbedded{version: 9}
-	g.config.Embedded, g.config.Version = m, commandset.Oldest
+	g.config.Version = commandset.Oldest
+	statemachine.Embed(&g.config, m)
 	g.play(withEmbedded(9))
 	g.run(replicatedSum)
 	g.awaitOffice()
@@ -509,7 +511,7 @@ func TestALeaderRaisesAnEmbeddedBackendToTheFloorWhileAMemberIsAbsent(t *testing
 	withRig(t, func(g *rig) {
 		g.leaveEmbeddedEntry()
 		m := &otherEmbedded{version: 13}
-		g.config.Embedded = embeddedBackend{m}
+		statemachine.Embed(&g.config, embeddedBackend{m})
 		g.n2.play(withEmbedded(13))
 		g.run(replicatedSum)
 		g.awaitOffice()
@@ -522,7 +524,7 @@ func TestAFollowerExpectsTheEmbeddedCommandSetThatItsLeaderStamps(t *testing.T) 
 	eachCase(t, withRig, map[string]leader{"0.9.0": {0, 9}, "this release": {format.Release, 12}}, func(g *rig, c leader) {
 		g.leaveEmbeddedEntry()
 		m := &otherEmbedded{version: 13}
-		g.config.Embedded = embeddedBackend{m}
+		statemachine.Embed(&g.config, embeddedBackend{m})
 		g.n2.play(nextLeader(func(h *liveness.Hello) {
 			lastRelease.hello(h)
 			h.Release, h.EmbeddedVersion = c.release, 12

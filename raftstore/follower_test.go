@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -28,7 +28,7 @@ var followerSeeds = flag.Int("follower-seeds", 6, "how many histories the TestAF
 // or never, and their commit index is not capped.
 // The node is never admitted to a cluster, so its timers are off and it does nothing by itself.
 func TestAFollowerSurvivesAnyHistory(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	for _, disk := range []string{"sound", "failing"} {
 		for seed := range *followerSeeds {
@@ -46,7 +46,7 @@ func TestAFollowerSurvivesAnyHistory(t *testing.T) {
 
 // The same, but system calls fail beneath the log stores, and restarts may lose what was not synced.
 func TestAFollowerSurvivesFailingSystemCalls(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	if !diskfault.RequireOwnProcess(t) {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -21,15 +21,15 @@ func TestForwardedCommandIsNotForwardedAgain(t *testing.T) {
 	c := clustertest.NewCluster(t, storetest.Options{TCP: true})
 	f := c.Others(c.Leader())[0]
 	for _, method := range []string{"Propose", "ReadIndex", "Join", "Remove", "Transfer", "Ask"} {
-		r := callRPC(t, f.Store().Address(), "Store."+method, wire.Request{Data: []byte("x"), PeerID: "n9", PeerAddr: "h:1"})
+		r := callRPC(t, f.Store().Address(), "Store."+method, peerrpc.Request{Data: []byte("x"), PeerID: "n9", PeerAddr: "h:1"})
 		if r.Code != 3 {
 			t.Errorf("%s on a follower: code %d %s, want 3 (not leader)", method, r.Code, r.Detail)
 		}
 	}
-	if r := callRPC(t, f.Store().Address(), "Store.Propose", wire.Request{}); r.LeaderID != c.Leader().ID {
+	if r := callRPC(t, f.Store().Address(), "Store.Propose", peerrpc.Request{}); r.LeaderID != c.Leader().ID {
 		t.Errorf("hint %q, the leader is %q", r.LeaderID, c.Leader().ID)
 	}
-	r := callRPC(t, c.Leader().Store().Address(), "Store.Propose", wire.Request{Data: make([]byte, 2<<20)})
+	r := callRPC(t, c.Leader().Store().Address(), "Store.Propose", peerrpc.Request{Data: make([]byte, 2<<20)})
 	if r.Code != 6 {
 		t.Errorf("too large a command: code %d %s", r.Code, r.Detail)
 	}

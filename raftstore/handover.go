@@ -11,19 +11,18 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // A handover moves leadership to another voter without an election timeout. This file has the API, which chooses a
-// successor, and then the transfer itself. reasons.go lists why a leader hands over.
+// successor, and then the transfer itself. handover_reasons.go lists why a leader hands over.
 
 // succession hands this node's leadership over to the best successor.
 type succession struct {
@@ -44,7 +43,7 @@ type succession struct {
 	checker    *eligibilityChecker
 	reporter   *reporter
 
-	handoverLock    longlock.Mutex           // held by handOverToOneOf
+	handoverLock    syncutil.Mutex           // held by handOverToOneOf
 	failedHandovers telemetry.RecentMessages // limits how often handOverToOneOf logs a failure
 	failedTargets   []string                 // the nodes to which those handovers have failed; guarded by handoverLock
 }
@@ -93,7 +92,7 @@ func (su *succession) handOverFor(ctx context.Context, r *reason, duties []strin
 func (su *succession) askEligible(ctx context.Context, p raftnode.Peer, duties []string) error {
 	ctx, cancel := context.WithTimeout(ctx, eligibilityTimeout)
 	defer cancel()
-	_, err := su.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
+	_, err := su.peers.Call(ctx, p, "Able", peerrpc.Request{Duties: duties})
 	return err
 }
 
@@ -107,7 +106,7 @@ func (s *Store) Transfer(ctx context.Context, toID string) error {
 // transfer is Transfer for any reason.
 func (su *succession) transfer(ctx context.Context, r *reason, toID string) error {
 	from := su.node.ReportedLeader().ID
-	err := su.forwarder.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return su.transferLocal(ctx, r, toID) })
+	err := su.forwarder.onLeader(ctx, "Transfer", peerrpc.Request{PeerID: toID}, func() error { return su.transferLocal(ctx, r, toID) })
 	if errors.Is(err, ErrOutcomeUnknown) && su.leadershipMoved(from, toID) {
 		return nil // the successor was elected before the old leader could respond
 	}

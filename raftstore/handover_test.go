@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // successors returns the stand-ins that were told to campaign.
@@ -71,7 +71,7 @@ func TestANodeThatAppliesNothingIsNotAbleToLead(t *testing.T) {
 		g.n2.replicate(raft.Log{Data: []byte("x")})
 		g.n2.commit()
 		g.until("it to notice", func() bool { return !g.statusOf("n1").Healthy })
-		g.wantText("its answer", errOnly(g.n2.call("Able", wire.Request{})), "has applied no command")
+		g.wantText("its answer", errOnly(g.n2.call("Able", peerrpc.Request{})), "has applied no command")
 	})
 }
 
@@ -98,11 +98,11 @@ func TestALeaderServesAgainIfItsFirstEntryIsRefused(t *testing.T) {
 }
 
 func TestALeaderWhoseDiskFailsNamesTheBestSuccessor(t *testing.T) {
-	eachCase(t, asLeader, map[string]func(*wire.Reply){
-		"the longer log": func(r *wire.Reply) { r.Index-- },
-		"the able one":   func(r *wire.Reply) { r.CannotLead = "no route" },
-		"the sound disk": func(r *wire.Reply) { r.Detail = errs.CannotWritePrefix },
-	}, func(g *rig, worse func(*wire.Reply)) {
+	eachCase(t, asLeader, map[string]func(*peerrpc.Reply){
+		"the longer log": func(r *peerrpc.Reply) { r.Index-- },
+		"the able one":   func(r *peerrpc.Reply) { r.CannotLead = "no route" },
+		"the sound disk": func(r *peerrpc.Reply) { r.Detail = errs.CannotWritePrefix },
+	}, func(g *rig, worse func(*peerrpc.Reply)) {
 		g.n2.play(reports(worse))
 		g.n3.play(script{calls: replies{"Position": repliesSlowly}})
 		g.diskFull.Store(true)
@@ -115,18 +115,18 @@ func TestALeaderWhoseDiskFailsNamesTheBestSuccessor(t *testing.T) {
 // Stand-ins don't connect to the leader, so it could serve only itself.
 func TestALeaderThatNobodyReachesYieldsToANodeThatCanDoBetter(t *testing.T) {
 	type rival struct {
-		reply                wire.Reply
+		reply                peerrpc.Reply
 		unable, leaderUnable bool
 		want                 string
 	}
 	eachCase(t, asLeader, map[string]rival{
-		"better":           {reply: wire.Reply{Reach: 2}, want: "n3"},
-		"no better":        {reply: wire.Reply{Reach: 1}},
-		"unhealthy":        {reply: wire.Reply{Reach: 2, Detail: errs.CannotWritePrefix}},
-		"unable":           {reply: wire.Reply{Reach: 2}, unable: true},
-		"neither one able": {reply: wire.Reply{Reach: 2}, unable: true, leaderUnable: true, want: "n3"},
+		"better":           {reply: peerrpc.Reply{Reach: 2}, want: "n3"},
+		"no better":        {reply: peerrpc.Reply{Reach: 1}},
+		"unhealthy":        {reply: peerrpc.Reply{Reach: 2, Detail: errs.CannotWritePrefix}},
+		"unable":           {reply: peerrpc.Reply{Reach: 2}, unable: true},
+		"neither one able": {reply: peerrpc.Reply{Reach: 2}, unable: true, leaderUnable: true, want: "n3"},
 	}, func(g *rig, c rival) {
-		s := reports(func(r *wire.Reply) { r.Reach, r.Detail = c.reply.Reach, c.reply.Detail })
+		s := reports(func(r *peerrpc.Reply) { r.Reach, r.Detail = c.reply.Reach, c.reply.Detail })
 		if c.unable {
 			s.calls["Able"] = failsWith(syscall.EHOSTUNREACH)
 		}
@@ -163,7 +163,7 @@ func TestAHandoverLetsTheCommandsInFlightFinish(t *testing.T) {
 func TestANodeDefersToAnotherOnlyUntilADeadline(t *testing.T) {
 	const canvassing, leading = 5, 6 // see package election
 	eachCase(t, asLeader, map[string]int{"a candidate": canvassing, "a leader": leading}, func(g *rig, stage int) {
-		g.n2.play(reports(func(r *wire.Reply) { r.Stage, r.LedTerm = stage, 1000 }))
+		g.n2.play(reports(func(r *peerrpc.Reply) { r.Stage, r.LedTerm = stage, 1000 }))
 		g.open()
 		time.Sleep(5 * LAN.Heartbeat)
 		g.must(!g.IsLeader(), "it has not deferred at all")
@@ -174,9 +174,9 @@ func TestANodeDefersToAnotherOnlyUntilADeadline(t *testing.T) {
 
 func TestCallsThatAreAnsweredLateHaveNotStalled(t *testing.T) {
 	asFollower(t, func(g *rig) {
-		g.n2.play(reports(func(*wire.Reply) { time.Sleep(2 * liveness.EchoInterval) }))
+		g.n2.play(reports(func(*peerrpc.Reply) { time.Sleep(2 * liveness.EchoInterval) }))
 		time.Sleep(10 * liveness.EchoInterval)
-		r, err := g.n3.call("Position", wire.Request{})
+		r, err := g.n3.call("Position", peerrpc.Request{})
 		g.want("a poll", err, nil)
 		g.must(len(r.Stalled) == 0, "it says that its calls to %v stall", r.Stalled)
 	})
@@ -196,7 +196,7 @@ func TestAttemptsToGiveWayBackOffIfNoFaultCanBeFound(t *testing.T) {
 
 func TestOneSlowDiskDoesNotDelayTheElectionsOfAFastMajority(t *testing.T) {
 	asFollower(t, func(g *rig) {
-		g.n3.play(reports(func(r *wire.Reply) { r.SyncTime = 2 * time.Second }))
+		g.n3.play(reports(func(r *peerrpc.Reply) { r.SyncTime = 2 * time.Second }))
 		time.Sleep(2 * liveness.EchoInterval)
 		g.must(g.ElectionTimeout() < 3*time.Second, "beside a fast majority, the election timeout is %v", g.ElectionTimeout())
 		g.n2.die()
@@ -207,7 +207,7 @@ func TestOneSlowDiskDoesNotDelayTheElectionsOfAFastMajority(t *testing.T) {
 
 func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.play(reports(func(r *wire.Reply) { r.SyncTime = time.Second })) // so that the election timeout is long
+		g.play(reports(func(r *peerrpc.Reply) { r.SyncTime = time.Second })) // so that the election timeout is long
 		time.Sleep(2 * liveness.EchoInterval)
 		g.n2.die()
 		g.n3.die()
@@ -225,7 +225,7 @@ func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
-		for _, unable := range (replies{"fails": failsWith(syscall.EHOSTUNREACH), "hangs": func(*wire.Request, *wire.Reply) { g.hang() }}) {
+		for _, unable := range (replies{"fails": failsWith(syscall.EHOSTUNREACH), "hangs": func(*peerrpc.Request, *peerrpc.Reply) { g.hang() }}) {
 			g.n2.play(script{calls: replies{"Able": unable}})
 			id, err := g.succession.firstEligible(g.within(time.Second), []string{"n2", "n3"}, handOver)
 			g.must(id == "n3" && err == nil, "it has chosen %s (%v), want n3", id, err)
@@ -236,7 +236,7 @@ func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
 func TestASlowProbeOfADistantNodeRaisesNoAlarm(t *testing.T) {
 	const roundTrip = 300 * time.Millisecond
 	asLeader(t, func(g *rig) {
-		g.n2.play(script{calls: replies{"Position": func(q *wire.Request, r *wire.Reply) {
+		g.n2.play(script{calls: replies{"Position": func(q *peerrpc.Request, r *peerrpc.Reply) {
 			r.Stalled = []string{"n3"} // which makes the node probe
 			time.Sleep(roundTrip)
 			if len(q.Data) > 0 {
@@ -264,7 +264,7 @@ func TestAfterAFailedHandoverTheLeaderTriesAnotherCandidate(t *testing.T) {
 
 // reportsFit is the script of a node that says that it has caught up, and has these duties.
 func reportsFit(duties ...string) script {
-	return reports(func(r *wire.Reply) { r.Fitness = &wire.Fitness{Duties: duties} })
+	return reports(func(r *peerrpc.Reply) { r.Fitness = &peerrpc.Fitness{Duties: duties} })
 }
 
 func TestTheLeaderChoosesTheSuccessorThatServesBest(t *testing.T) {
@@ -283,7 +283,7 @@ func TestTheLeaderChoosesTheSuccessorThatServesBest(t *testing.T) {
 			lags := reportsFit()
 			lags.append = storesAfter(g.hang).append
 			g.n2.play(lags)
-			g.n3.play(reports(func(r *wire.Reply) { r.Fitness, r.CannotLead = new(wire.Fitness), "no route" }))
+			g.n3.play(reports(func(r *peerrpc.Reply) { r.Fitness, r.CannotLead = new(peerrpc.Fitness), "no route" }))
 			g.CheckMembers(g.ctx())
 			g.want("a command", g.do("x"), nil)
 		},
@@ -354,10 +354,10 @@ func TestASlowLeaderMakesWayOnlyForAFastVoterThatReachesAMajority(t *testing.T) 
 		g.awaitOffice()
 		g.until("five voters", func() bool { return len(g.node.Voters()) == 5 })
 		g.n2.lead()
-		g.n2.play(reports(func(r *wire.Reply) { r.Reach = 5 }))
-		g.n3.play(reports(func(r *wire.Reply) { r.Reach = 3 }))
-		n4.play(reports(func(r *wire.Reply) { r.Reach = 2 }))
-		n5.play(reports(func(r *wire.Reply) { r.Reach, r.SyncTime = 5, slow }))
+		g.n2.play(reports(func(r *peerrpc.Reply) { r.Reach = 5 }))
+		g.n3.play(reports(func(r *peerrpc.Reply) { r.Reach = 3 }))
+		n4.play(reports(func(r *peerrpc.Reply) { r.Reach = 2 }))
+		n5.play(reports(func(r *peerrpc.Reply) { r.Reach, r.SyncTime = 5, slow }))
 		g.syncTime.Store(int64(slow))
 		for range 5 {
 			g.n2.replicate(raft.Log{})

@@ -8,8 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -43,8 +42,8 @@ type epochRunner struct {
 
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
-	watchedTasks progress.Tasks // the work within calls of RunWhileLeader that must keep moving
-	restoreLock  longlock.Mutex // held during a restore, and by whatever must not disturb one
+	watchedTasks syncutil.Tasks // the work within calls of RunWhileLeader that must keep moving
+	restoreLock  syncutil.Mutex // held during a restore, and by whatever must not disturb one
 	fence        stampFence     // closed while a restore replaces the state
 }
 

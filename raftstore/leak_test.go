@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -24,7 +24,7 @@ func held(c *clustertest.Cluster) (h [3]int) {
 
 // Not parallel, because it counts resources of the whole process.
 func TestReconnectsLeaveNothingBehind(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	const rounds, slack = 40, 30 // raft keeps up to three idle connections to each node
 	c := storetest.New(t, func() *clustertest.List { return &clustertest.List{} }, clustertest.Steady(storetest.Options{TCP: true}))
 	round := func() {

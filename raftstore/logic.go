@@ -16,14 +16,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// This file refuses a release of a Replicated that handles a command differently, while the previous one can still take over. The
+// This file refuses a release that handles a command differently, while the previous one can still take over. The
 // node records the outcomes of each entry. The applier compares them when it replays an entry, and a follower compares its own with
 // the leader's afterward. See "Changes of logic" in DESIGN.md.
 
-// logicGuard keeps and compares a node's recorded outcomes. It does nothing unless the node is a Replicated.
+// logicGuard keeps and compares a node's recorded outcomes. It does nothing without traits.switchesBuilds.
 type logicGuard struct {
 	cfg        *Config
 	node       *raftnode.Node
@@ -40,13 +39,14 @@ type logicGuard struct {
 	verifier   *verifier
 	findings   *findings
 
-	outcomes    *outcome.Log // the records; nil unless the node is a Replicated
+	outcomes    *outcome.Log // the records; nil without traits.switchesBuilds
 	provisional *outcome.Log // this node's outcomes that nobody has seen, until they are compared with the leader's
 	// replayEnd is the last entry of the log that had a record when the node started. Until the node has applied it, the
 	// node takes no snapshot, so that the previous release can still take over.
 	replayEnd     uint64
-	hasAllRecords bool // the node has last stopped cleanly
-	// withholds is set, for the same reason, while the node announces the version in force instead of its own.
+	hasAllRecords bool // the node's latest stop was clean, so no record is missing
+	// withholds is set while the node announces the version in force instead of its own, so that the previous release can
+	// still take over.
 	withholds  atomic.Bool
 	accepted   atomic.Bool   // an operator has called AcceptNewLogic, and this node's build is not in force yet
 	marked     atomic.Bool   // the data directory has the mark of a state that differs
@@ -63,7 +63,7 @@ const outcomesInterval = time.Second
 
 // open reads the records. It must be called before raft starts.
 func (g *logicGuard) open() error {
-	if g.applier.typed == nil {
+	if !g.applier.traits.switchesBuilds {
 		return nil
 	}
 	outcomes, err := outcome.Open(g.cfg.DataDir, g.node.Logger)
@@ -218,7 +218,7 @@ func (g *logicGuard) compareWithLeader(ctx context.Context) error {
 	last = min(last, a.applied.get())
 	for more := true; more && g.compared < last; {
 		callCtx, cancel := context.WithTimeout(ctx, outcomesInterval)
-		reply, err := g.peers.Call(callCtx, leader, "Outcomes", wire.Request{Index: g.compared})
+		reply, err := g.peers.Call(callCtx, leader, "Outcomes", peerrpc.Request{Index: g.compared})
 		cancel()
 		if err != nil {
 			return err
@@ -270,7 +270,7 @@ func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
 
 // Outcomes returns this node's records after req.Index. The call does not go through run, because a node
 // that is closing still applies entries.
-func (svc *service) Outcomes(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Outcomes(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	a := svc.store.applier
 	if a.outcomes == nil {
 		setReplyError(reply, errOtherRelease)

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -71,7 +72,7 @@ func logicError(text string) error {
 
 // describe says how this node's outcomes of an entry differ from those in a record.
 func (a *applier) describe(r outcome.Record, d *outcome.Difference) string {
-	return fmt.Sprintf("in log entry %d, compared with version %d, %s", a.externalIndex(r.Index), r.Version, d.Describe(a.typed.KindNames()))
+	return fmt.Sprintf("in log entry %d, compared with version %d, %s", a.externalIndex(r.Index), r.Version, d.Describe(a.traits.kindNames))
 }
 
 // isAuthority reports whether this node runs the build in force, and has an exact state.
@@ -105,12 +106,12 @@ func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 	}
 	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
 	if isKnown && (a.keeper == nil || a.keeper.mustMatch(known)) {
-		a.typed.Outcomes.Begin(new(known.Outcomes))
+		a.traits.outcomes.Begin(new(known.Outcomes))
 	} else {
-		a.typed.Outcomes.Begin(nil)
+		a.traits.outcomes.Begin(nil)
 	}
 	result := apply()
-	outcomes, difference := a.typed.Outcomes.End()
+	outcomes, difference := a.traits.outcomes.End()
 	if difference != nil {
 		a.noteMismatch(known, difference)
 		return raftnode.Withheld{}
@@ -127,10 +128,13 @@ func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 func (o *offline) newApplier(m Machine) (a *applier, err error) {
 	a = newApplier(m, Hooks{}, noEvents)
 	a.log = o.Files.Log
-	if a.typed != nil {
+	if a.traits.switchesBuilds {
 		if a.outcomes, err = outcome.Open(o.Dir.Path, slog.Default()); err != nil {
 			return nil, err
 		}
 	}
 	return a, nil
 }
+
+// isSuperseded reports whether the build in force has taken over from this node's.
+func (a *applier) isSuperseded() bool { return slices.ContainsFunc(a.builds().Earlier, a.origin.runs) }

@@ -131,7 +131,7 @@ func TestTimersThatWouldNeverFireAreRefused(t *testing.T) {
 		}
 	)
 	for _, state := range []any{two{}, unexported{timers: Timers[int]{}}, unstored{}, []Timers[int]{}} {
-		_, err := findTimers(reflect.TypeOf(state), reflect.TypeFor[Timers[int]]())
+		_, err := typed.FindTimers(reflect.TypeOf(state), reflect.TypeFor[Timers[int]]())
 		assert.ErrorContains(t, err, "would never fire")
 	}
 }

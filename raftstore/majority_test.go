@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestHalfOfTheVotersCannotVouchForABackup(t *testing.T) {
@@ -13,7 +13,7 @@ func TestHalfOfTheVotersCannotVouchForABackup(t *testing.T) {
 		g.want("a command", g.do("x"), nil)
 		synctest.Wait()
 		next := g.node.Position().Index + 1
-		ahead := reports(func(r *wire.Reply) { r.Index = next })
+		ahead := reports(func(r *peerrpc.Reply) { r.Index = next })
 		g.n2.play(ahead)
 		g.must(g.archiver.hasAllAcknowledged(g.ctx()), "three of four voters are not enough")
 		g.n3.play(ahead)

@@ -10,8 +10,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // memberChanger carries out joins and removals on the leader. Package membership makes the changes. This type adds the case
@@ -73,14 +73,14 @@ func (s *Store) Remove(ctx context.Context, id string) error { return s.members.
 
 // join implements Join for a valid peer.
 func (mc *memberChanger) join(ctx context.Context, p Peer, voter bool) error {
-	req := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
+	req := peerrpc.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
 	return mc.forwarder.onLeader(ctx, "Join", req, func() error { return mc.joinLocal(ctx, p, voter) })
 }
 
 // remove implements Remove.
 func (mc *memberChanger) remove(ctx context.Context, id string) error {
 	remove := func() error {
-		return mc.forwarder.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return mc.removeLocal(ctx, id) })
+		return mc.forwarder.onLeader(ctx, "Remove", peerrpc.Request{PeerID: id}, func() error { return mc.removeLocal(ctx, id) })
 	}
 	err := remove()
 	if !errors.Is(err, ErrOutcomeUnknown) {

@@ -15,12 +15,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 func TestNoClusterIsFoundedIfThereMayBeAnother(t *testing.T) {
@@ -94,7 +94,7 @@ func TestAFounderWaitsForAMajorityHoweverLongThatTakes(t *testing.T) {
 // admit lets n2 admit the empty node, as the leader of a cluster whose log has three entries.
 func (g *rig) admit(cluster string, version uint32) error {
 	g.n2.term = 5
-	return errOnly(g.n2.call("Admit", wire.Request{Cluster: cluster, Version: version, Term: g.n2.term, Index: 3}))
+	return errOnly(g.n2.call("Admit", peerrpc.Request{Cluster: cluster, Version: version, Term: g.n2.term, Index: 3}))
 }
 
 // asNewcomer runs a test whose node is empty. The stand-ins belong to the cluster "c".
@@ -112,7 +112,7 @@ func TestANodeServesNothingUntilItsAdmissionHasSucceeded(t *testing.T) {
 		g.want("a later version", g.admit("c", rigVersion+1), ErrTooOld)
 		g.misdirectNodeInfo()
 		g.wantText("an admission that cannot be recorded", g.admit("c", rigVersion), "no such file")
-		g.want("a call", errOnly(g.n2.call("Able", wire.Request{})), peerrpc.ErrPeerNotAdmitted)
+		g.want("a call", errOnly(g.n2.call("Able", peerrpc.Request{})), peerrpc.ErrPeerNotAdmitted)
 		for _, kind := range []byte{network.KindRaft, network.KindSidecar, network.KindArchive} {
 			g.want("a connection of kind "+string(kind), errOnly(g.n2.mux.Dial(g.ctx(), kind, "n1", "n1")), ErrRefused)
 		}
@@ -148,7 +148,7 @@ func TestAnAdmittedNodeTakesNoPartInElectionsUntilItHasTheLog(t *testing.T) {
 	asNewcomer(t, func(g *rig) {
 		g.want("the admission", g.admit("c", rigVersion), nil)
 		g.want("an admission to another cluster", g.admit("other", rigVersion), ErrWrongCluster)
-		g.want("a late call of the founder", errOnly(g.n2.call("Admit", wire.Request{Cluster: "c"})), nil)
+		g.want("a late call of the founder", errOnly(g.n2.call("Admit", peerrpc.Request{Cluster: "c"})), nil)
 		g.must(!g.n2.probe().Empty && g.MinVersion() == rigVersion, "it says %+v, with version %d", g.n2.probe(), g.MinVersion())
 		g.must(g.Status().Term == g.n2.term, "it has term %d, want the leader's", g.Status().Term)
 		g.n2.replicate(membersEntry("n1"))
@@ -248,7 +248,7 @@ func TestANodeTellsEachMemberTheLongestLogThatItWasSeenWith(t *testing.T) {
 		g.must(h.CallerLog == end && h.IsLeader && len(h.Members) == 3, "the leader says %+v after an append up to %v", h, end)
 		g.n2.lead()
 		for _, index := range []uint64{100, 50} {
-			g.n3.play(reports(func(r *wire.Reply) { r.Index = index }))
+			g.n3.play(reports(func(r *peerrpc.Reply) { r.Index = index }))
 			time.Sleep(liveness.EchoInterval + time.Millisecond)
 			g.must(g.n3.probe().CallerLog.Index == 100, "a follower remembers %v, want index 100", g.n3.probe().CallerLog)
 		}
@@ -301,7 +301,7 @@ func TestNoNodeIsToldOfARemovalThatMayYetBeUndone(t *testing.T) {
 
 func TestARemovedNodeServesAgainOnceItGetsEntries(t *testing.T) {
 	asFollower(t, func(g *rig) {
-		g.n3.play(script{connect: func() error { return fmt.Errorf("%w: n1 is no longer a member", ErrRemoved) }})
+		g.n3.play(script{connect: func() error { return fmt.Errorf("%w: n1 is no longer a member", errs.ErrCallerRemoved) }})
 		g.n3.hangUp()
 		g.until("it to hear of its removal", func() bool { return g.Status().Waiting != "" })
 		g.n3.play(script{})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,19 +15,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 func TestAVoterThatHasLostDataIsDemotedThenAdmittedThenPromoted(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		wait, release := g.barrier()
 		g.n2.play(storesAfter(wait))
-		var admission atomic.Pointer[wire.Request]
+		var admission atomic.Pointer[peerrpc.Request]
 		g.n3.play(script{
 			hello: func(h *liveness.Hello) { h.LostData, h.Applied = admission.Load() == nil, 0 },
-			calls: replies{"Admit": func(q *wire.Request, _ *wire.Reply) { admission.Store(q) }},
+			calls: replies{"Admit": func(q *peerrpc.Request, _ *peerrpc.Reply) { admission.Store(q) }},
 		})
 		g.n3.hangUp()
 		time.Sleep(LAN.Heartbeat)
@@ -134,7 +135,7 @@ func TestJoinRefusesANodeThatDoesNotFit(t *testing.T) {
 func TestAVoterThatAnswersButCannotWorkMakesNoMajority(t *testing.T) {
 	eachCase(t, asLeader, map[string]script{
 		"it has lost data": {hello: func(h *liveness.Hello) { h.LostData = true }},
-		"its disk is full": reports(func(r *wire.Reply) { r.Detail = errs.CannotWritePrefix + "no space" }),
+		"its disk is full": reports(func(r *peerrpc.Reply) { r.Detail = errs.CannotWritePrefix + "no space" }),
 	}, func(g *rig, broken script) {
 		time.Sleep(LAN.Heartbeat) // until the leader has stopped probing the initial voters
 		g.n3.play(broken)
@@ -143,6 +144,18 @@ func TestAVoterThatAnswersButCannotWorkMakesNoMajority(t *testing.T) {
 			g.wantText("removing "+id, g.Remove(g.ctx(), id), "first repair or remove n3")
 			g.wantText("taking the vote of "+id, g.Join(g.ctx(), Peer{id, id}, false), "first repair or remove n3")
 		}
+	})
+}
+
+func TestANodeReportsAFailingDiskWithACodeAndWithTheTextThatTheLastReleaseReads(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		reply, err := g.n2.call("Position", peerrpc.Request{})
+		g.must(err == nil && reply.Disk == peerrpc.DiskWorks, "with a sound disk, it replies %+v, %v", reply, err)
+		g.diskFull.Store(true)
+		g.must(g.do("a") != nil, "a command has succeeded without a disk")
+		reply, err = g.n2.call("Position", peerrpc.Request{})
+		g.must(err == nil && reply.Disk == peerrpc.DiskFails, "with a full disk, it replies %+v, %v", reply, err)
+		g.must(strings.Contains(reply.Detail, errs.CannotWritePrefix), "its problem is %q", reply.Detail)
 	})
 }
 
@@ -158,10 +171,10 @@ func TestALeaderThatCannotHandOverStaysAVoter(t *testing.T) {
 
 func TestARemovedNodeCannotWriteThroughItsOpenConnection(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.want("a member's command", errOnly(g.n3.call("Propose", wire.Request{Data: []byte("a")})), nil)
+		g.want("a member's command", errOnly(g.n3.call("Propose", peerrpc.Request{Data: []byte("a")})), nil)
 		g.want("Remove", g.Remove(g.ctx(), "n3"), nil)
 		synctest.Wait()
-		g.want("its next command", errOnly(g.n3.call("Propose", wire.Request{Data: []byte("b")})), ErrRemoved)
+		g.want("its next command", errOnly(g.n3.call("Propose", peerrpc.Request{Data: []byte("b")})), ErrRemoved)
 		g.wantState("a")
 	})
 }
@@ -184,7 +197,7 @@ func TestRemoveFindsOutWhatBecameOfARequestWithoutAnAnswer(t *testing.T) {
 		for last, want := range map[error]error{ErrUnknownMember: nil, errors.New("refused"): ErrOutcomeUnknown} {
 			answers := []error{ErrOutcomeUnknown, ErrNoLeader, &NotLeaderError{}, ErrOutcomeUnknown, last}
 			var asked atomic.Int32
-			g.n2.play(script{calls: replies{"Remove": func(_ *wire.Request, r *wire.Reply) { setReplyError(r, answers[asked.Add(1)-1]) }}})
+			g.n2.play(script{calls: replies{"Remove": func(_ *peerrpc.Request, r *peerrpc.Reply) { setReplyError(r, answers[asked.Add(1)-1]) }}})
 			g.want("Remove", g.Remove(g.ctx(), "n3"), want)
 		}
 	})
@@ -332,7 +345,7 @@ func TestANodeIsUnknownOnlyOnceItsRemovalIsCommitted(t *testing.T) {
 		wait, release := g.barrier()
 		g.play(storesAfter(wait))
 		g.begin(func() error { return g.Remove(g.ctx(), "n3") })
-		again := g.begin(func() error { return errOnly(g.n2.call("Remove", wire.Request{PeerID: "n3"})) })
+		again := g.begin(func() error { return errOnly(g.n2.call("Remove", peerrpc.Request{PeerID: "n3"})) })
 		if errors.Is(want, ErrNotLeader) {
 			g.n2.lead()
 		}

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/memory"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Every node applies every command, so a state that outgrows the memory would kill them all, and again after each restart. Each node
@@ -125,7 +125,7 @@ func (g *memoryGuard) measure() memoryReading {
 	}
 	r.state = r.Live
 	// Live changes only with a collection, so it includes a copy for some time after that was dropped.
-	if r.hasCopy = g.applier.rebuilder.hasCopy() || (before.hasCopy && r.Live == before.Live); r.hasCopy {
+	if r.hasCopy = g.applier.machine.hasCopy() || (before.hasCopy && r.Live == before.Live); r.hasCopy {
 		r.state = max(before.state, r.Live/2)
 	}
 	r.warns = r.exceeds(r.state, warnPercent)
@@ -136,18 +136,6 @@ func (g *memoryGuard) measure() memoryReading {
 		}
 	}
 	return r
-}
-
-// hasCopy reports whether a copy of the state exists. b may be nil.
-func (b *rebuilder) hasCopy() bool {
-	if b == nil {
-		return false
-	}
-	free := b.copySlot.TryAcquire(1)
-	if free {
-		b.copySlot.Release(1)
-	}
-	return !free
 }
 
 // describe says how much of its limit the node uses.
@@ -218,12 +206,8 @@ func (g *memoryGuard) admit(ctx context.Context, group proposal.Group) (proposal
 	commands := proposal.Commands(group.Take()) // keeps more callers from joining a batch of the sender
 	count, growing := 0, 0
 	for _, command := range commands {
-		count += g.applier.countCommands(command)
-		if m := g.applier.typed; m != nil {
-			growing += m.CountGrowing(command)
-		} else if m, ok := g.applier.machine.(GrowthChecker); !ok || m.MayGrow(command) {
-			growing++
-		}
+		count += g.applier.machine.countCommands(command)
+		growing += g.applier.machine.CountGrowing(command)
 	}
 	switch growing {
 	case 0:
@@ -241,11 +225,11 @@ func (g *memoryGuard) admit(ctx context.Context, group proposal.Group) (proposal
 // Errors: ErrNoLeader, ErrNotLeader, ErrClosed, ErrOutcomeUnknown, and ErrPeerTooOld if the leader runs release 0.9.0, which refuses
 // nothing. It is safe to repeat the call.
 func (s *Store) LiftRefusal(ctx context.Context) error {
-	return s.forwarder.onLeader(ctx, "LiftRefusal", wire.Request{}, s.memory.liftRefusal)
+	return s.forwarder.onLeader(ctx, "LiftRefusal", peerrpc.Request{}, s.memory.liftRefusal)
 }
 
 // LiftRefusal serves a forwarded Store.LiftRefusal.
-func (svc *service) LiftRefusal(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) LiftRefusal(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(context.Context) error { return svc.store.memory.liftRefusal() })
 }
 

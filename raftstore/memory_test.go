@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestCachedEntriesDoNotKeepANodeFull(t *testing.T) {
@@ -40,8 +40,8 @@ func TestOnlyAnEarlierReleaseGetsAFullMemoryAsAWarning(t *testing.T) {
 		g.open()
 		g.awaitOffice()
 		for _, upgraded := range []bool{false, true} {
-			var reply wire.Reply
-			g.want("the poll", (&service{store: g.Store}).Position(&wire.Request{ReadsTrouble: upgraded}, &reply), nil)
+			var reply peerrpc.Reply
+			g.want("the poll", (&service{store: g.Store}).Position(&peerrpc.Request{ReadsTrouble: upgraded}, &reply), nil)
 			g.must(strings.Contains(reply.Warning, memoryIsFull) != upgraded, "upgraded: %t, but the warning is %q", upgraded, reply.Warning)
 		}
 	})

@@ -29,9 +29,9 @@ type metrics struct {
 // newMetrics creates the metrics of a node, and registers them with cfg.Registerer if there is one. If that fails, none stays
 // registered.
 func newMetrics(cfg Config, node *raftnode.Node, a *applier, stalls *stalls, memory *memoryGuard) (*metrics, error) {
-	opts := func(n, help string) prometheus.Opts { return metricOpts(cfg.NodeID, n, help) }
+	opts := func(n, help string) prometheus.Opts { return telemetry.NodeOpts(cfg.NodeID, n, help) }
 	histogram := func(n, help string) prometheus.Histogram {
-		return prometheus.NewHistogram(histogramOpts(cfg.NodeID, n, help))
+		return prometheus.NewHistogram(telemetry.HistogramOpts(cfg.NodeID, n, help))
 	}
 	counter := func(n, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts(opts(n, help)))
@@ -80,9 +80,7 @@ func newMetrics(cfg Config, node *raftnode.Node, a *applier, stalls *stalls, mem
 			func() float64 { return oneIf(memory.reading().full) }),
 		gauge("leader", "1 while this node leads.", func() float64 { return oneIf(node.IsLeader()) }),
 	}
-	if a.typed != nil {
-		collectors = append(collectors, a.typed.collectors(opts)...)
-	}
+	collectors = append(collectors, a.machine.Collectors()...)
 	for i, c := range collectors {
 		if err := cfg.Registerer.Register(c); err != nil {
 			unregisterAll(cfg.Registerer, collectors[:i])
@@ -103,18 +101,6 @@ func oneIf(condition bool) float64 {
 		return 1
 	}
 	return 0
-}
-
-// metricOpts adds the prefix and the label that all metrics of a node share.
-func metricOpts(nodeID, name, help string) prometheus.Opts {
-	return prometheus.Opts{Name: "ha_dispatcher_raftstore_" + name, Help: help, ConstLabels: prometheus.Labels{"node": nodeID}}
-}
-
-// histogramOpts is metricOpts for a histogram of durations from 0.1 ms to 3.3 s.
-func histogramOpts(nodeID, name, help string) prometheus.HistogramOpts {
-	o := metricOpts(nodeID, name, help)
-	buckets := prometheus.ExponentialBuckets(0.0001, 2, 16)
-	return prometheus.HistogramOpts{Name: o.Name, Help: help, ConstLabels: o.ConstLabels, Buckets: buckets}
 }
 
 // unregisterAll removes the collectors from r.

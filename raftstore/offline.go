@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
@@ -187,8 +186,8 @@ func (o *offline) replay(a *applier) (meta raft.SnapshotMeta, err error) {
 	if err != nil {
 		return meta, err
 	}
-	if partial, ok := a.machine.(inside.PartialReplay); ok {
-		if list, err = o.snapshotsBefore(list, partial.ReplaysBefore()); err != nil {
+	if before := a.traits.ReplaysBefore; before != 0 {
+		if list, err = o.snapshotsBefore(list, before); err != nil {
 			return meta, err
 		}
 	}
@@ -257,4 +256,14 @@ func Repair(path, id string) error {
 // them. Its Member.Warning names them for as long as they exist.
 func SetAsideCopies(dataDir string) ([]string, error) {
 	return storage.SetAsideCopies(dataDir)
+}
+
+// logLeadsOn reports whether the log has all entries up to an index, from the first of the snapshots on, or from its beginning if
+// there is none.
+func logLeadsOn(log raft.LogStore, snapshots []*raft.SnapshotMeta, until uint64) bool {
+	next := uint64(1)
+	if len(snapshots) > 0 {
+		next += snapshots[0].Index
+	}
+	return log.GetLog(next, new(raft.Log)) == nil && log.GetLog(until, new(raft.Log)) == nil
 }

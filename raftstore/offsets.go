@@ -14,9 +14,9 @@ import (
 )
 
 // A watcher keeps only an index, so no index may stand for two different states. When a cluster continues from another
-// one's data, its indexes must therefore skip far ahead. Raft's log cannot do that while it runs, so a Replicated adds an
-// offset to raft's indexes wherever users see them. The final entry of a restore can raise that offset, and so can a no-op
-// entry. See "Indexes" in DESIGN.md.
+// one's data, its indexes must therefore skip far ahead. Raft's log cannot do that while it runs, so with traits.skipsIndexes, a node
+// adds an offset to raft's indexes wherever users see them. The final entry of a restore can raise that offset, and so can a
+// no-op entry. See "Indexes" in DESIGN.md.
 
 // externalIndex converts one of raft's indexes into the index that users see.
 func (a *applier) externalIndex(index uint64) uint64 { return a.metadata.Load().ExternalIndex(index) }
@@ -24,7 +24,7 @@ func (a *applier) externalIndex(index uint64) uint64 { return a.metadata.Load().
 // offsetForRestore returns the offset with which to continue from an archive, or 0 to keep the current one. Only the
 // archive of another cluster needs a new offset, because this cluster's own indexes keep growing.
 func (rs *restorer) offsetForRestore(archive ArchiveMeta) uint64 {
-	if rs.applier.typed == nil || archive.Cluster == rs.applier.metadata.Load().Cluster {
+	if !rs.applier.traits.skipsIndexes || archive.Cluster == rs.applier.metadata.Load().Cluster {
 		return 0
 	}
 	return rs.offsetBeyond(archive.Index)
@@ -35,7 +35,7 @@ func (rs *restorer) offsetForRestore(archive ArchiveMeta) uint64 {
 func (rs *restorer) offsetForNoOp() uint64 {
 	metadata := rs.applier.metadata.Load()
 	justRecovered := metadata != nil && metadata.RecoveredAt != 0 && metadata.RecoveredAt == rs.applier.applied.get()
-	if rs.applier.typed == nil || !justRecovered || len(rs.node.Servers()) == 1 {
+	if !rs.applier.traits.skipsIndexes || !justRecovered || len(rs.node.Servers()) == 1 {
 		return 0
 	}
 	for i := metadata.RecoveredAt + 1; i <= rs.node.Raft.LastIndex(); i++ {
@@ -88,7 +88,7 @@ func (rs *restorer) highestOffset(since format.Position) (highest uint64, differ
 // offsetPrefix begins the data of an offsetNotice.
 const offsetPrefix = `{"indexOffset":`
 
-// offsetNotice returns a made-up Entry that tells the machine of a Replicated its offset. It goes through Apply, because an
+// offsetNotice returns a made-up Entry that tells the machine its offset. It goes through Apply, because an
 // offline command may have wrapped the machine. Its term is 0, so no entry of the log can pass for it.
 func offsetNotice(index, offset uint64) Entry {
 	return Entry{Index: index + offset, Data: fmt.Appendf(nil, "%s%d}", offsetPrefix, offset)}

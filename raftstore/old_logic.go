@@ -22,7 +22,7 @@ import (
 // file makes that end soon: once the change is in force, each node takes a snapshot. It also tells operators when all
 // members have done so, and keeps a release without the old function away from data that needs it.
 
-// replayStart tracks the version from which a Replicated replays its log.
+// replayStart tracks the version from which a node replays its log.
 type replayStart struct {
 	cfg        *Config
 	node       *raftnode.Node
@@ -60,21 +60,10 @@ func firstVersion(log raft.LogStore) uint32 {
 // check returns an error if the node has no snapshot, and its log begins before Config.ReplaysFrom. The applier checks
 // snapshots as it loads them. The errors come from Open, so the node never announces its version.
 func (rs *replayStart) check() error {
-	if rs.applier.typed == nil || rs.cfg.ReplaysFrom == 0 || rs.storage.Snapshots.LatestIndex() > 0 {
+	if rs.cfg.ReplaysFrom == 0 || rs.storage.Snapshots.LatestIndex() > 0 {
 		return nil
 	}
-	return rs.applier.typed.checkReplayable(firstVersion(rs.storage.Log))
-}
-
-// checkReplayable returns an error if this release lacks the functions for commands with this version in force. 0 stands
-// for no version.
-func (m *replicatedMachine) checkReplayable(version uint32) error {
-	if version == 0 || version >= m.program.ReplaysFrom {
-		return nil
-	}
-	return fmt.Errorf("%w: this node needs the functions of version %d, but Config.ReplaysFrom is %d. Go back to the previous "+
-		"release. Delete old functions only once its status says so, and set Config.ReplaysFrom to the number that it names",
-		ErrLogicChanged, version, m.program.ReplaysFrom)
+	return rs.applier.machine.checkReplayable(firstVersion(rs.storage.Log))
 }
 
 // advance makes sure that neither this node nor a new member replays commands from before the latest change of logic that is
@@ -83,11 +72,11 @@ func (m *replicatedMachine) checkReplayable(version uint32) error {
 // Even without such a change, a node that has started from a snapshot must not send its whole log to an empty node. Its
 // release has not compared the outcomes of the entries before the snapshot, and may handle them differently.
 func (rs *replayStart) advance(ctx context.Context) error {
-	if rs.applier.typed == nil {
+	if !rs.applier.traits.switchesBuilds {
 		return nil
 	}
 	inForce := rs.applier.metadata.Load().EffectiveVersion()
-	wanted := max(rs.applier.typed.program.LatestChange(inForce), 1)
+	wanted := max(rs.applier.machine.latestChange(inForce), 1)
 	start := cmp.Or(rs.applier.restoredVersion.Load(), firstVersion(rs.storage.Log), 1)
 	if rs.version.Load() >= max(start, wanted) {
 		return nil
@@ -125,11 +114,7 @@ func (rs *replayStart) awaitOwnBuild(ctx context.Context) error {
 
 // status returns Status.ReplaysFrom and Status.OldLogic.
 func (rs *replayStart) status() (replaysFrom uint32, oldLogic string) {
-	if rs.applier.typed == nil {
-		return 0, ""
-	}
-	program := &rs.applier.typed.program
-	latest := program.LatestChange(math.MaxUint32)
+	latest := rs.applier.machine.latestChange(math.MaxUint32)
 	replaysFrom = rs.version.Load()
 	var waitingFor []string
 	for _, srv := range rs.node.Servers() {

@@ -14,8 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -48,18 +47,17 @@ func Open(ctx context.Context, cfg Config, m Machine) (*Store, error) {
 // openWithTasks implements Open. Its last step is startTasks, in which the caller may add goroutines to the node's Background.
 func openWithTasks(ctx context.Context, cfg Config, m Machine, startTasks func(*Store)) (_ *Store, err error) {
 	defer exportError(&err)
-	if v, ok := m.(Versioner); ok && cfg.Version == 0 {
-		cfg.Version = v.CommandVersion()
-	}
+	traits := adapt(m).traits()
+	cfg.Version = cmp.Or(cfg.Version, traits.version)
 	adaptiveDeadline := cfg.DiskDeadline == 0
 	cfg = cfg.withDefaults()
 	if err := cmp.Or(cfg.validate(), cfg.checkExposure()); err != nil {
 		return nil, err
 	}
-	if oldest := oldestVersions(m).CommandSet; cfg.Version < oldest {
+	if oldest := traits.OldestVersion; cfg.Version < oldest {
 		return nil, fmt.Errorf("raftstore: Config.Version is %d, but this machine needs command set %d or later; leave it 0", cfg.Version, oldest)
 	}
-	keys, err := crypt.ReadKeys(cfg.EncryptionKeyFile)
+	keys, err := storage.ReadKeys(cfg.EncryptionKeyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +93,7 @@ func openWithTasks(ctx context.Context, cfg Config, m Machine, startTasks func(*
 	o.connectPackages(listeningSince)
 	undo = append(undo, func() { s.transport.Close() })
 	o.connectParts()
-	if err = cmp.Or(o.allowRollback(), s.replay.check(), s.logic.open()); err != nil {
+	if err = cmp.Or(s.applier.machine.attach(s), s.replay.check(), s.logic.open()); err != nil {
 		return nil, err
 	}
 	// Once raft runs, the node can stop by itself, for example during the replay. The rest of the start counts as background work,
@@ -141,6 +139,7 @@ func newStore(cfg Config, m Machine) *Store {
 		},
 	})
 	s.applier.stopping = s.node.Closing
+	s.applier.open = s.node.Gate.Ctx
 	return s
 }
 
@@ -170,7 +169,7 @@ func (o *opener) openNetwork() (err error) {
 		return fmt.Errorf("raftstore: listen on %s: %w", o.cfg.BindAddr, err)
 	}
 	if o.cfg.needsLocalPeers() {
-		ln = peeruser.Restrict(ln, o.log, "give the nodes TLS for Raft, or run them as one user")
+		ln = netutil.RestrictToOwnUser(ln, o.log, "give the nodes TLS for Raft, or run them as one user")
 	}
 	o.mux = network.NewMux(network.Config{
 		NodeID: o.cfg.NodeID, Listener: ln, AdvertiseAddr: o.cfg.AdvertiseAddr, Dial: o.cfg.Transport.Dial, TLS: files,
@@ -182,12 +181,12 @@ func (o *opener) openNetwork() (err error) {
 
 // storageConfig returns the storage's settings, and connects its events to the metrics, to stepping down, and to stopping
 // the node.
-func (o *opener) storageConfig(ctx context.Context, keys *crypt.Keyring) storage.Config {
+func (o *opener) storageConfig(ctx context.Context, keys *storage.Keyring) storage.Config {
 	c := storage.Config{
 		DataDir: o.cfg.DataDir, NodeID: o.cfg.NodeID, Version: o.cfg.Version, Keys: keys, LogStore: storage.LogKind(o.cfg.LogStore),
 		SnapshotRetain: o.cfg.SnapshotRetain, DiskDeadline: o.cfg.DiskDeadline, AdaptiveDeadline: o.adaptiveDeadline, Logger: o.log,
 		BeforeWrite: func(stopped *storage.OfflineStorage) error { return o.checkMembersAtFirstStart(ctx, stopped) },
-		VersionOf:   o.applier.commandSetOf,
+		VersionOf:   o.applier.versionOf,
 		OnAppend:    func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
 		OnStall:     o.metrics.diskStalls.Inc, OnFailure: o.campaigner.onDiskFailure, OnDamage: o.stopper.failAndExit, OnGone: o.stopper.fail,
 	}
@@ -231,7 +230,7 @@ func (o *opener) connectPackages(listeningSince time.Time) {
 	membershipCfg := membership.Config{
 		Profile: profile, Version: o.cfg.Version, JoinHelp: o.cfg.JoinHelp, Metadata: o.applier.metadata.Load,
 		Applied:          o.applier.applied.get,
-		Oldest:           oldestVersions(o.applier.machine),
+		Oldest:           o.applier.traits.oldestVersions(),
 		MembersCommitted: o.raftLog.MembersCommitted,
 		FindCluster:      o.cfg.FindCluster,
 		RaiseTerm:        o.inbox.RaiseTerm,
@@ -335,7 +334,7 @@ func (o *opener) start() {
 	o.node.Background.Go(o.converter.convertAfterSwitch)
 	o.node.Background.Go(o.reporter.watchSetAside)
 	o.node.Background.Go(o.compactor.watchDataDir)
-	if _, ok := o.applier.machine.(Deterministic); ok && o.cfg.VerifyInterval >= 0 {
+	if o.applier.traits.captureChecksum != nil && o.cfg.VerifyInterval >= 0 {
 		o.epochs.startTask(o.verifier.verifyRegularly)
 	}
 	o.node.Background.Go(o.memory.watch)

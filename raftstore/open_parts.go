@@ -1,17 +1,13 @@
 package raftstore
 
-import (
-	"golang.org/x/sync/semaphore"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
-)
+import "github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 
 // connectParts gives each part of the Store what it uses. The applier and the internal packages already have callbacks into the
 // parts, but call none before raft starts.
 func (o *opener) connectParts() {
 	o.voters = voterView{node: o.node, liveness: o.liveness}
 	o.forwarder = forwarder{node: o.node, peers: o.peers, membership: o.membership}
-	o.versions = versions{cfg: &o.cfg, node: o.node, liveness: o.liveness, membership: o.membership, applier: o.applier}
+	o.versions = versions{cfg: &o.cfg, membership: o.membership, applier: o.applier}
 	o.certs = certWatcher{node: o.node, mux: o.mux, liveness: o.liveness}
 	o.reader = reader{
 		node: o.node, transport: o.transport, inbox: o.inbox, peers: o.peers, election: o.election, applier: o.applier,
@@ -58,10 +54,6 @@ func (o *opener) connectParts() {
 		cfg: &o.cfg, node: o.node, storage: o.storage, mux: o.mux, peers: o.peers, membership: o.membership, applier: o.applier,
 		findings: &o.findings, forwarder: &o.forwarder, reader: &o.reader, builds: &o.builds, compactor: &o.compactor,
 	}
-	o.purger = purger{
-		cfg: &o.cfg, storage: o.storage, peers: o.peers, applier: o.applier, sidecar: &o.sidecar, reader: &o.reader,
-		builds: &o.builds, proposer: &o.proposer, logic: &o.logic, compactor: &o.compactor,
-	}
 	o.checker = eligibilityChecker{
 		cfg: &o.cfg, node: o.node, peers: o.peers, liveness: o.liveness, applier: o.applier, stalls: &o.stalls, duties: &o.duties,
 		notes: &o.notes, exit: &o.exit, campaigner: &o.campaigner, logic: &o.logic, replay: &o.replay, converter: &o.converter,
@@ -74,7 +66,7 @@ func (o *opener) connectParts() {
 	}
 	o.greeter = greeter{
 		cfg: &o.cfg, node: o.node, storage: o.storage, liveness: o.liveness, membership: o.membership, applier: o.applier,
-		versions: &o.versions, builds: &o.builds, logic: &o.logic, incarnation: newIncarnation(),
+		builds: &o.builds, logic: &o.logic, incarnation: newIncarnation(),
 	}
 	o.succession = succession{
 		node: o.node, transport: o.transport, peers: o.peers, liveness: o.liveness, election: o.election, leader: &o.leader,
@@ -101,12 +93,5 @@ func (o *opener) connectParts() {
 		cfg: &o.cfg, node: o.node, transport: o.transport, liveness: o.liveness, election: o.election, membership: o.membership,
 		metrics: o.metrics, leader: &o.leader, switcher: &o.switcher, reporter: &o.reporter, succession: &o.succession,
 		restorer: &o.restorer, takeover: &o.takeover, campaigner: &o.campaigner,
-	}
-	if o.applier.typed == nil {
-		return
-	}
-	o.applier.typed.attach(&machineHost{cfg: &o.cfg, node: o.node, versions: &o.versions, proposer: &o.proposer, reporter: &o.reporter})
-	o.applier.rebuilder = &rebuilder{
-		cfg: &o.cfg, node: o.node, storage: o.storage, applier: o.applier, metrics: o.metrics, copySlot: semaphore.NewWeighted(1),
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // writeRig is a leader whose appends a test can hold up. Its other writes work.
@@ -223,7 +223,7 @@ func TestACrashWithAPendingWriteIsNoLossOfData(t *testing.T) {
 	withPendingWrite(t, func(g *writeRig) {
 		g.failWrite()
 		g.must(g.Status().LastIndex == g.before.Index, "Status has the last index %d, want %d", g.Status().LastIndex, g.before.Index)
-		r, err := g.n2.call("Position", wire.Request{})
+		r, err := g.n2.call("Position", peerrpc.Request{})
 		g.want("a poll", err, nil)
 		g.play(script{hello: func(h *liveness.Hello) { h.CallerLog = format.Position{Term: r.Term, Index: r.Index} }})
 		began := time.Now()
@@ -284,7 +284,7 @@ func TestTheSuccessorIsChosenOnceTheFollowersHaveThePendingWrite(t *testing.T) {
 		g.failAppends()
 		g.n2.play(storesAfter(g.hang))
 		slow := storesAfter(func() { time.Sleep(syncTime / 2) })
-		slow.calls = replies{"Position": func(_ *wire.Request, r *wire.Reply) { r.CannotLead = "only its log speaks for it" }}
+		slow.calls = replies{"Position": func(_ *peerrpc.Request, r *peerrpc.Reply) { r.CannotLead = "only its log speaks for it" }}
 		g.n3.play(slow)
 		g.propose()
 		time.Sleep(LAN.Heartbeat / 2)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -19,7 +19,7 @@ import (
 
 // Heartbeats don't depend on any other work, so raft would keep a leader that finishes nothing. Each node therefore checks
 // once a second whether work is waiting for it, and whether that work has moved. The checks know no causes: a frozen disk, a
-// blocked function of the program and a deadlock all look the same. reasons.go has what a leader does about a stall.
+// blocked function of the program and a deadlock all look the same. handover_reasons.go has what a leader does about a stall.
 //
 // The checks must go on whatever is stuck. So they only read counters in memory: they take no lock that is held during other
 // work, call no function of the program, and log on another goroutine.
@@ -84,9 +84,9 @@ type progressWatch struct {
 	proposer   *proposer
 	succession *succession
 
-	commitStall, applyStall, commandStall progress.Stall
+	commitStall, applyStall, commandStall syncutil.Stall
 	// backlog counts the checks since backlogEnd was committed. Once that is applied, the commit index takes its place.
-	backlog    progress.Stall
+	backlog    syncutil.Stall
 	backlogEnd uint64
 	// streaks counts, for each reason, the consecutive checks that have found a better leader.
 	streaks map[*reason]int
@@ -146,7 +146,7 @@ func (w *progressWatch) checkApplier() (waiting bool) {
 	excused := began != nil && time.Since(*began) < w.voters.snapshotAllowance(a.lastSnapshotTime())
 	w.applyStall.Observe(waiting && !excused, a.progress())
 	if a.applied.get() >= w.backlogEnd || !waiting || began != nil {
-		w.backlogEnd, w.backlog = committed, progress.Stall{}
+		w.backlogEnd, w.backlog = committed, syncutil.Stall{}
 	}
 	w.backlog.Observe(waiting, 0)
 	w.stalls.backlog.Store(w.checksBehind() >= stallChecks)
@@ -158,8 +158,8 @@ func (w *progressWatch) checkApplier() (waiting bool) {
 		reason := fmt.Sprintf("the entry after log index %d is still being applied", a.externalIndex(a.applied.get()))
 		if began != nil {
 			reason = "a snapshot does not end"
-		} else if a.typed != nil && a.typed.HasReaders() {
-			reason = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
+		} else if why := a.machine.whyBlocked(); why != "" {
+			reason = why
 		}
 		return fmt.Sprintf("it has applied no command since %s: %s", since, reason)
 	})
@@ -207,7 +207,7 @@ func (w *progressWatch) checkTasks() {
 // publish stores a stall in place once it has lasted for limit checks, and removes it afterward. It logs both changes.
 // describe gets the time of day at which the stall began.
 func (w *progressWatch) publish(
-	place *atomic.Pointer[stall], s progress.Stall, limit int, message string, describe func(since string) string,
+	place *atomic.Pointer[stall], s syncutil.Stall, limit int, message string, describe func(since string) string,
 ) {
 	if s.Checks < limit {
 		if ended := place.Swap(nil); ended != nil {

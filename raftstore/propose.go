@@ -18,8 +18,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -194,7 +192,7 @@ func (pr *proposer) callLeader(ctx context.Context, leader raftnode.Peer, n int,
 	if n == 1 {
 		method = "Propose"
 	}
-	reply, err := pr.peers.Call(ctx, leader, method, wire.Request{Data: data})
+	reply, err := pr.peers.Call(ctx, leader, method, peerrpc.Request{Data: data})
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +207,7 @@ func (pr *proposer) callLeader(ctx context.Context, leader raftnode.Peer, n int,
 }
 
 // Propose serves a follower's call with one command.
-func (svc *service) Propose(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Propose(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) (err error) {
 		reply.Data, err = singleResult(svc.store.proposer.proposeForwarded(ctx, [][]byte{req.Data}))
 		return err
@@ -217,7 +215,7 @@ func (svc *service) Propose(req *wire.Request, reply *wire.Reply) error {
 }
 
 // ProposeBatch serves a follower's call with a list of commands, which all go into the same entry.
-func (svc *service) ProposeBatch(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) ProposeBatch(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error {
 		group, ok := proposal.DecodeList(req.Data)
 		if !ok || len(group) == 0 {
@@ -243,18 +241,14 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 	}
 	pr.accepted.Add(1)
 	defer pr.endCall(ctx)
-	if m := pr.applier.typed; m != nil {
-		for _, command := range group {
-			// Without its schema, the command cannot be validated, so the follower must resend it with the schema.
-			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
-			if lacks := m.LacksSchema(command); lacks && len(group) > 1 {
-				return nil, errs.ErrCannotBatch
-			} else if lacks {
-				return [][]byte{typed.NeedsSchemaResponse(pr.applier.applied.get(), command)}, nil
-			}
-			if err := m.Accept(command); err != nil {
-				return nil, pr.rejectGroup(group, err)
-			}
+	for _, command := range group {
+		switch response, err := pr.applier.machine.checkForwarded(command); {
+		case err != nil:
+			return nil, pr.rejectGroup(group, err)
+		case response != nil && len(group) > 1:
+			return nil, errs.ErrCannotBatch
+		case response != nil:
+			return [][]byte{response}, nil
 		}
 	}
 	return pr.proposeIfRoom(ctx, group)
@@ -276,10 +270,10 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	commands, _ := group.(proposal.Commands)
 	count := 0
 	for _, command := range commands {
-		if err := pr.applier.checkCommand(command); err != nil {
+		if err := pr.applier.machine.checkCommand(command); err != nil {
 			return nil, pr.rejectGroup(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
 		}
-		count += pr.applier.countCommands(command)
+		count += pr.applier.machine.countCommands(command)
 	}
 	if count > len(commands) {
 		group = countedGroup{commands, count}
@@ -288,10 +282,10 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 		return nil, err
 	}
 	// A proposal could be appended as soon as raft has elected this node. But these cases wait for a confirmed epoch, which usually
-	// exists already: a Replicated needs the log time, and its build may not be in force; a node that differs from the majority hands
+	// exists already: a node that switches builds needs the log time, and may not act; a node that differs from the majority hands
 	// over first; the metadata of a new or an upgraded cluster must be ready; and during a restore the stamp must come
 	// from the restored state.
-	if pr.applier.typed != nil || pr.builds.differs() || !pr.membership.MetadataIsReady() || pr.leader.fence.isClosed() {
+	if pr.applier.traits.switchesBuilds || pr.builds.differs() || !pr.membership.MetadataIsReady() || pr.leader.fence.isClosed() {
 		if _, _, err := pr.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}
@@ -299,7 +293,7 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	return pr.submit(ctx, pr.toLog, group)
 }
 
-// countedGroup is a group whose items are encoded batches of a Replicated. It reports the number of commands inside them,
+// countedGroup is a group whose items are batches of the machine's commands. It reports the number of commands inside them,
 // because each of those counts toward the limit of an entry.
 type countedGroup struct {
 	proposal.Commands
@@ -321,7 +315,7 @@ func (pr *proposer) prepareEntry(commands [][]byte) proposal.SendFunc {
 	pr.node.Gate.Reenter()
 	return func(_ context.Context, finish func([][]byte, error)) {
 		defer pr.node.Gate.Leave()
-		if _, stamped := pr.applier.machine.(Stamper); !stamped {
+		if pr.applier.traits.stamp == nil {
 			pr.enqueue(entry, finish)
 		} else if !pr.leader.fence.runIfOpen(ticket, func() { pr.enqueue(entry, finish) }) {
 			finish(nil, errs.ErrNotAccepted)
@@ -336,15 +330,14 @@ func (pr *proposer) buildEntry(commands [][]byte) raft.Log {
 	for _, command := range commands {
 		size += len(command) + proposal.MaxCommandOverhead
 	}
-	stamper, _ := pr.applier.machine.(Stamper)
 	version := pr.membership.MinVersion()
 	b := make([]byte, 0, size)
 	for _, command := range commands {
 		// Leave a gap for the length, which is known only after the command has been stamped in place.
 		start := len(b) + proposal.LengthSize
 		b = append(b[:start], command...)
-		if stamper != nil {
-			b = append(b[:start], stamper.Stamp(b[start:], version)...)
+		if stamp := pr.applier.traits.stamp; stamp != nil {
+			b = append(b[:start], stamp(b[start:], version)...)
 		}
 		binary.BigEndian.PutUint32(b[start-proposal.LengthSize:], uint32(len(b)-start))
 	}
@@ -417,7 +410,7 @@ func (pr *proposer) await(ctx context.Context, ticket proposal.Ticket) ([][]byte
 // rejectGroup returns the error for a group in which one command is unacceptable because of err. The other commands must
 // not fail for that reason, so a group of several gets errs.ErrCannotBatch, which makes its sender split it.
 func (pr *proposer) rejectGroup(group [][]byte, err error) error {
-	if len(group) > 1 || pr.applier.countCommands(group[0]) > 1 {
+	if len(group) > 1 || pr.applier.machine.countCommands(group[0]) > 1 {
 		return errs.ErrCannotBatch
 	}
 	return err
@@ -440,11 +433,11 @@ func singleResult(results [][]byte, err error) ([]byte, error) {
 // raft-wal can read back.
 const maxEntryBytes = maxFrame - 1024
 
-// checkSize returns ErrTooLarge if a proposal exceeds the size limit. For a batch of a Replicated, Config.MaxCommandBytes
+// checkSize returns ErrTooLarge if a proposal exceeds the size limit. For a batch, Config.MaxCommandBytes
 // applies to each command in it, and only maxEntryBytes to the whole.
 func (pr *proposer) checkSize(command []byte) error {
-	if len(command) > pr.cfg.MaxCommandBytes && len(command) <= maxEntryBytes && pr.applier.typed != nil {
-		return pr.checkLength(typed.MaxCommandSize(command))
+	if len(command) > pr.cfg.MaxCommandBytes && len(command) <= maxEntryBytes {
+		return pr.checkLength(pr.applier.machine.largestCommand(command))
 	}
 	return pr.checkLength(len(command))
 }

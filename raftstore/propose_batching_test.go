@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -115,7 +115,7 @@ func number(t *testing.T, text string) (n int) {
 func TestCrashAnswersWaitingCommands(t *testing.T) {
 	c := clustertest.NewCluster(t, storetest.Options{Nodes: 1})
 	l := c.Leader()
-	for range slow.Sample(5, 30) {
+	for range testutil.Sample(5, 30) {
 		store := l.Store()
 		var clients sync.WaitGroup
 		for range 32 {

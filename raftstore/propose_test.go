@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 func TestACallerThatGivesUpLearnsWhetherItsCommandMayStillRun(t *testing.T) {
@@ -32,8 +32,8 @@ func TestACallerThatGivesUpLearnsWhetherItsCommandMayStillRun(t *testing.T) {
 func TestWhatADeposedLeaderHasInItsLogHasAnUnknownOutcome(t *testing.T) {
 	eachCase(t, asLeader, map[string]func(g *rig) error{
 		"its own command":     func(g *rig) error { return g.do("x") },
-		"a forwarded command": func(g *rig) error { return errOnly(g.n3.call("Propose", wire.Request{Data: []byte("x")})) },
-		"a removal":           func(g *rig) error { return errOnly(g.n2.call("Remove", wire.Request{PeerID: "n3"})) },
+		"a forwarded command": func(g *rig) error { return errOnly(g.n3.call("Propose", peerrpc.Request{Data: []byte("x")})) },
+		"a removal":           func(g *rig) error { return errOnly(g.n2.call("Remove", peerrpc.Request{PeerID: "n3"})) },
 		"a join":              func(g *rig) error { return g.Join(g.ctx(), g.addStandIn("n4").Peer, true) },
 		"a change of a vote":  func(g *rig) error { return g.Join(g.ctx(), g.n3.Peer, false) },
 	}, func(g *rig, call func(*rig) error) {
@@ -48,7 +48,7 @@ func TestAFollowerPassesOnWhetherTheLeaderMayHaveExecutedACommand(t *testing.T) 
 	asFollower(t, func(g *rig) {
 		for i, c := range []struct {
 			name   string
-			leader func(*wire.Request, *wire.Reply)
+			leader func(*peerrpc.Request, *peerrpc.Reply)
 			want   error
 		}{
 			{"it was deposed before", failsWith(&NotLeaderError{}), ErrNotLeader},
@@ -57,7 +57,7 @@ func TestAFollowerPassesOnWhetherTheLeaderMayHaveExecutedACommand(t *testing.T) 
 			{"it was closed meanwhile", failsWith(errs.OutcomeUnknown(ErrClosed)), ErrOutcomeUnknown},
 			{"it was removed", failsWith(ErrRemoved), ErrNoLeader},
 			{"it has lost its data", failsWith(ErrNotAdmitted), ErrNoLeader},
-			{"the connection breaks", func(*wire.Request, *wire.Reply) { g.n2.hangUp() }, ErrOutcomeUnknown},
+			{"the connection breaks", func(*peerrpc.Request, *peerrpc.Reply) { g.n2.hangUp() }, ErrOutcomeUnknown},
 		} {
 			g.n2.play(script{calls: replies{"Propose": c.leader}})
 			g.want(c.name, g.do("x"), c.want)
@@ -73,7 +73,7 @@ func TestAForwardedCommandDoesNotWaitForALeaderThatWasReplaced(t *testing.T) {
 				g.hang()
 				return nil
 			},
-			calls: replies{"Propose": func(*wire.Request, *wire.Reply) { g.hang() }},
+			calls: replies{"Propose": func(*peerrpc.Request, *peerrpc.Reply) { g.hang() }},
 		})
 		if errors.Is(want, ErrNoLeader) {
 			g.n2.hangUp()
@@ -104,13 +104,13 @@ func (g *rig) doMany() (err error) {
 	return err
 }
 
-func repliesSlowly(*wire.Request, *wire.Reply) { time.Sleep(time.Millisecond) }
+func repliesSlowly(*peerrpc.Request, *peerrpc.Reply) { time.Sleep(time.Millisecond) }
 
 func TestAnIncompleteListOfCommandsOrResultsIsNotUsed(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		list := proposal.EncodeList([][]byte{[]byte("a"), []byte("b")})
 		for _, data := range [][]byte{nil, list[:len(list)-1]} {
-			g.wantText("incomplete commands", errOnly(g.n2.call("ProposeBatch", wire.Request{Data: data})), "incomplete")
+			g.wantText("incomplete commands", errOnly(g.n2.call("ProposeBatch", peerrpc.Request{Data: data})), "incomplete")
 		}
 		g.wantState("")
 		g.n2.lead()
@@ -170,10 +170,10 @@ func TestACallIsNotRepeatedIfItsPeerMovesMeanwhile(t *testing.T) {
 		g.open()
 		g.awaitOffice()
 		g.n2.lead()
-		g.n2.play(script{calls: replies{"Propose": func(*wire.Request, *wire.Reply) { g.hang() }}})
+		g.n2.play(script{calls: replies{"Propose": func(*peerrpc.Request, *peerrpc.Reply) { g.hang() }}})
 		result := g.begin(func() error { return g.do("x") })
 		moved := g.addStandInAt(Peer{"n2", "elsewhere"})
-		g.want("a call to the new address", errOnly(g.peers.Call(g.ctx(), raftnode.Peer(moved.Peer), "Propose", wire.Request{})), nil)
+		g.want("a call to the new address", errOnly(g.peers.Call(g.ctx(), raftnode.Peer(moved.Peer), "Propose", peerrpc.Request{})), nil)
 		err := result()
 		g.want("the command", err, ErrOutcomeUnknown)
 		g.wantText("the command", err, "has moved")
@@ -187,11 +187,11 @@ func TestTheDeadlineOfACallTravelsWithIt(t *testing.T) {
 		g.play(storesAfter(g.hang))
 		ctx, cancel := context.WithCancel(g.t.Context())
 		time.AfterFunc(time.Second, cancel)
-		_, err := g.n3.client.Call(ctx, realNode, "Propose", wire.Request{Timeout: time.Millisecond})
+		_, err := g.n3.client.Call(ctx, realNode, "Propose", peerrpc.Request{Timeout: time.Millisecond})
 		g.wantText("a call to this node", err, "deadline exceeded")
 
 		g.n2.lead()
-		g.n2.play(script{calls: replies{"Remove": func(q *wire.Request, r *wire.Reply) {
+		g.n2.play(script{calls: replies{"Remove": func(q *peerrpc.Request, r *peerrpc.Reply) {
 			setReplyError(r, fmt.Errorf("%v were left", q.Timeout))
 		}}})
 		g.wantText("a call from this node", g.Remove(g.within(3*time.Second), "n3"), "3s were left")
@@ -201,6 +201,6 @@ func TestTheDeadlineOfACallTravelsWithIt(t *testing.T) {
 // The leader may know the command, but its sender would not try again after ErrTooOld.
 func TestAFormerLeaderDoesNotJudgeAForwardedCommand(t *testing.T) {
 	asFollower(t, func(g *rig) {
-		g.want("the command", errOnly(g.n3.call("Propose", wire.Request{Data: []byte("?")})), ErrNotLeader)
+		g.want("the command", errOnly(g.n3.call("Propose", peerrpc.Request{Data: []byte("?")})), ErrNotLeader)
 	})
 }

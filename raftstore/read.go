@@ -9,7 +9,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -149,7 +148,7 @@ func (rd *reader) readIndex(local bool) (format.Position, error) {
 	if err != nil {
 		return format.Position{}, err
 	}
-	reply, err := rd.peers.Call(ctx, leader, "ReadIndex", wire.Request{})
+	reply, err := rd.peers.Call(ctx, leader, "ReadIndex", peerrpc.Request{})
 	if errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) {
 		// A read has no side effects, so an unknown outcome does not matter, and the deadline was not the reader's. Either
 		// way, the reader should try again.
@@ -177,4 +176,9 @@ func (rd *reader) localReadIndex(ctx context.Context) (format.Position, error) {
 		return format.Position{}, rd.node.NotLeaderError()
 	}
 	return format.Position{Term: term, Index: index}, nil
+}
+
+// catchUp waits for a leader, and until this node has applied all that is committed.
+func (s *Store) catchUp(ctx context.Context) error {
+	return Retry(ctx, s, func() error { _, err := s.Linearize(ctx); return err })
 }

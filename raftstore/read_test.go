@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // The old leader has acknowledged a command, but has not told this node that it is committed.
@@ -23,13 +23,13 @@ func TestANewLeaderServesNoReadBeforeItsFirstCommit(t *testing.T) {
 		g.play(storesAfter(wait))
 		fallSilent()
 		g.until("the election", g.IsLeader)
-		r, err := g.n3.call("ReadIndex", wire.Request{})
+		r, err := g.n3.call("ReadIndex", peerrpc.Request{})
 		g.must(err != nil, "a follower may read at index %d, although %d was acknowledged", r.Index, acknowledged)
 		g.want("a read", g.read(), ErrNotLeader)
 		g.want("WaitLeader", g.WaitLeader(g.within(time.Millisecond)), context.DeadlineExceeded)
 
 		read := g.begin(func() (err error) {
-			r, err = g.n3.call("ReadIndex", wire.Request{})
+			r, err = g.n3.call("ReadIndex", peerrpc.Request{})
 			return err
 		})
 		release()
@@ -80,7 +80,7 @@ func TestOnlyTheVotersConsentAfterAReadHasBegunConfirmsIt(t *testing.T) {
 }
 
 func readsAt(at format.Position, wait func()) script {
-	return script{calls: replies{"ReadIndex": func(_ *wire.Request, r *wire.Reply) {
+	return script{calls: replies{"ReadIndex": func(_ *peerrpc.Request, r *peerrpc.Reply) {
 		wait()
 		r.Term, r.Index = at.Term, at.Index
 	}}}
@@ -126,7 +126,7 @@ func TestCallsForTheLeaderDoNotDisturbTheReadsOfAFollower(t *testing.T) {
 		g.n2.play(readsAt(g.node.Position(), func() { time.Sleep(time.Millisecond) }))
 		first, second := g.begin(g.read), g.begin(g.read)
 		g.want("VerifyLeader", g.VerifyLeader(g.ctx()), ErrNotLeader)
-		g.want("another node's read", errOnly(g.n3.call("ReadIndex", wire.Request{})), ErrNotLeader)
+		g.want("another node's read", errOnly(g.n3.call("ReadIndex", peerrpc.Request{})), ErrNotLeader)
 		g.want("the reads", errors.Join(first(), second()), nil)
 	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -77,9 +76,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; %s", dataDir, adviceWithoutData(dataDir))
 	}
 	// A recovery that leaves out a command always makes a new cluster. Otherwise, a node that still has it could rejoin, and execute it.
-	typed, _ := m.(*replicatedMachine)
-	repeated := isRepeatedRecovery(info, peers) && (typed == nil || !typed.SkipsCommands())
-	_, drill := m.(commandset.Drill)
+	traits := adapt(m).traits()
+	repeated := isRepeatedRecovery(info, peers) && !traits.skipsCommands
+	drill := traits.StartDrill != nil
 	begin := func() (err error) {
 		if drill { // earlier recoveries are announced at old addresses too
 			err = o.Dir.Update(func(info *storage.NodeInfo) { info.SetRecoveries(nil) })
@@ -242,25 +241,24 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	if err := r.begin(); err != nil {
 		return nil, err
 	}
-	m, ok := r.machine.(Recoverer)
 	metadata := r.metadata.Load()
 	repeated := !r.alone && metadata != nil && metadata.RecoveredAt == r.last
-	if ok && metadata != nil {
+	if r.traits.recover != nil && metadata != nil {
 		next := *metadata
 		next.RecoveredAt = r.index
 		r.metadata.Store(&next)
 	}
-	if drill, ok := r.machine.(commandset.Drill); ok {
-		drill.StartDrill()
+	if r.traits.StartDrill != nil {
+		r.traits.StartDrill()
 	}
-	if !ok || repeated {
+	if r.traits.recover == nil || repeated {
 		return r.takeSnapshot()
 	}
 	var now time.Time
 	if r.alone {
 		now = time.Now()
 	}
-	if err := m.Recover(now); err != nil {
+	if err := r.traits.recover(now); err != nil {
 		return nil, err
 	}
 	return r.takeSnapshot()

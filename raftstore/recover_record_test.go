@@ -4,14 +4,13 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // The old nodes compare that position with their own, to tell whether they have removed the node or missed its join.
 func TestTheRecordOfAnInterruptedRecoveryKeepsTheOldPosition(t *testing.T) {
-	dir, err := storage.OpenDir(t.TempDir(), "n1", &crypt.Keyring{})
+	dir, err := storage.OpenDir(t.TempDir(), "n1", &storage.Keyring{})
 	if err != nil {
 		t.Fatal(err)
 	}

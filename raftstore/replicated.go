@@ -22,8 +22,8 @@ import (
 
 // A Replicated is a Store whose Machine is a typed.Machine, with a client session on top. This file opens one. Other files
 // have its machine (replicated_machine.go), writes (replicated_do.go), reads (replicated_read.go), watches
-// (replicated_watch.go), kinds of command (replicated_kinds.go), the checks of a program's types (replicated_program.go),
-// and time (logtime.go).
+// (replicated_watch.go), kinds of command (replicated_kinds.go), its options (replicated_program.go),
+// and time (replicated_time.go).
 
 // Replicated is a node with a replicated value of type S. Commands of type C change it, and have
 // results of type R. Its Store is for everything else, such as the members, or work that only the
@@ -37,8 +37,7 @@ type Replicated[S, C, R any] struct {
 // replicated is the part of a Replicated that needs no type parameters. Keeping it apart means that it is compiled once,
 // and not for each program's types.
 type replicated struct {
-	*Store
-	machine  *replicatedMachine
+	machineHost
 	openedAt time.Time
 	window   *proposal.Window // bounds the commands in progress
 	// backlog counts the window space of commands that have their responses, but that this node has yet to apply.
@@ -92,10 +91,10 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 }
 
 // replicate is Replicate without type parameters. timers is the type of Timers for the program's commands.
-func replicate(ctx context.Context, cfg Config, program typed.Program, timers reflect.Type) (*replicated, error) {
-	program, err := completeProgram(cfg, program, timers)
-	if err != nil {
-		return nil, err
+func replicate(ctx context.Context, cfg Config, program typed.Program, timers reflect.Type) (_ *replicated, err error) {
+	program = completeProgram(cfg, program, timers)
+	if program.Err != nil {
+		return nil, program.Err
 	}
 	resolved := cfg.withDefaults()
 	if err := program.CheckVersion(resolved.Version); err != nil {
@@ -103,7 +102,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	}
 	cfg.Logger = resolved.Logger // so that the store and the machine both know when it is blocked
 	resolved.Logger = resolved.Logger.With("node", cfg.NodeID)
-	warnAboutMapKeys(resolved.Logger, program)
+	program.WarnAboutMapKeys(resolved.Logger)
 	r := &replicated{openedAt: time.Now(), window: proposal.NewWindow()}
 	r.observedIndex.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(resolved, program, &r.feed)
@@ -127,7 +126,7 @@ func (r *replicated) start(s *Store, program typed.Program) {
 	r.maintainContext(&r.answering, func() error { return cmp.Or(r.reporter.removalErr(), r.checkAnswers(r.node.Gate.Ctx)) })
 	r.node.Background.Go(func() { r.sender.Run(r.node.Closing) })
 	r.node.Background.Go(r.switcher.maintain)
-	r.node.Background.Go(r.compactor.saveWhileIdle)
+	r.node.Background.Go(r.saveWhileIdle)
 	r.node.Background.Go(func() {
 		r.initObservedIndex()
 		if r.findings.isSuspect() && !r.applier.awaitsState() && r.cfg.VerifyInterval >= 0 {
@@ -196,14 +195,9 @@ type (
 
 // newHandle returns this node's nodeHandle, and starts to watch over the outboxes that use it. It must be called only once.
 func (r *replicated) newHandle() nodeHandle {
-	conversions, _ := conversionsFor(r.machine.program, r.cfg.Conversions) // replicate has reported the error
 	node := &inside.Node{
-		Conversions: conversions,
-		Logger:      r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
-		HasTopics:     hasTopics(r.machine.program),
-		LatestKeyMark: r.machine.LatestKeyMark, ObserveRoute: r.machine.usage.observeRoute, PauseID: r.machine.PauseID,
-		AttemptsAt: r.attemptsAt, RecordAttempts: r.recordAttempts, HeldMessages: r.machine.HeldMessages,
-		Deliveries: semaphore.NewWeighted(inside.AllDeliveries), Stuck: &r.machine.stuck,
+		Machine: r.machine.Machine, Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID,
+		AttemptsAt: r.attemptsAt, RecordAttempts: r.recordAttempts, Deliveries: semaphore.NewWeighted(inside.AllDeliveries),
 		Cluster: func() string {
 			if metadata := r.applier.metadata.Load(); metadata != nil {
 				return metadata.Cluster
@@ -229,7 +223,7 @@ func (r *replicated) newHandle() nodeHandle {
 	if len(r.machine.program.Outboxes) > 0 {
 		watch := func(ctx context.Context, _ uint64) error { return r.watchOutboxes(ctx, node) }
 		r.epochs.startTask(watch)
-		r.epochs.startTask(r.watchHeld)
+		r.epochs.startTask(r.machine.WatchHeld)
 	}
 	return inside.Wrap(node)
 }
@@ -239,20 +233,20 @@ const outboxGracePeriod = 5 * time.Second
 
 // watchOutboxes is a leader task that warns of the outboxes that this node does not deliver. No other node does while it leads.
 func (r *replicated) watchOutboxes(ctx context.Context, node *inside.Node) error {
-	defer r.reporter.idleOutboxes.Store(nil)
+	defer r.reporter.neglectedWork.Store(nil)
 	for retry.Sleep(ctx, outboxGracePeriod) {
 		var idle []string
-		for _, k := range node.Kinds {
+		for _, k := range r.machine.program.Kinds {
 			if _, running := node.Outboxes.Load(k); k.Outbox != nil && !running {
 				idle = append(idle, k.Name)
 			}
 		}
 		if len(idle) == 0 {
-			r.reporter.idleOutboxes.Store(nil)
+			r.reporter.neglectedWork.Store(nil)
 			continue
 		}
 		warning := fmt.Sprintf("it leads, but delivers no messages of the outboxes %q; call their Run on every node", idle)
-		if previous := r.reporter.idleOutboxes.Swap(&warning); previous == nil || *previous != warning {
+		if previous := r.reporter.neglectedWork.Swap(&warning); previous == nil || *previous != warning {
 			r.log.Warn("raftstore: this node needs attention", "why", warning)
 		}
 	}

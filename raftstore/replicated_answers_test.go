@@ -11,10 +11,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/sender"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // openReplicated starts the node as a Replicated, and waits until it leads.
@@ -31,7 +31,7 @@ func (g *rig) openReplicated() *Replicated[int, string, int] {
 func answersInTurn(answers ...any) script {
 	var asked atomic.Int32
 	var objected atomic.Bool
-	return script{calls: replies{"Propose": func(q *wire.Request, r *wire.Reply) {
+	return script{calls: replies{"Propose": func(q *peerrpc.Request, r *peerrpc.Reply) {
 		if objected.Load() && typed.CountCommands(q.Data) > 1 { // a leader does not change its mind
 			setReplyError(r, errs.ErrCannotBatch)
 			return
@@ -102,7 +102,10 @@ func TestWaitSeesItsNodesCommandsAlthoughTheNodeHasYetToApplyThem(t *testing.T) 
 		g.want("Wait before the command", look(), nil)
 		g.n2.lead()
 		next := g.node.Position().Index + 1
-		g.n2.play(script{calls: replies{"Propose": func(q *wire.Request, r *wire.Reply) { r.Data = respondTo(q.Data, next, answerExecuted) }}})
+		g.n2.play(script{calls: replies{"Propose": func(q *peerrpc.Request,
+			r *peerrpc.Reply) {
+			r.Data = respondTo(q.Data, next, answerExecuted)
+		}}})
 		g.want("the command", errOnly(node.Do(g.ctx(), "")), nil)
 		g.want("Wait on a state without the command", look(), context.DeadlineExceeded)
 	})

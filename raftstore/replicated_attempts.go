@@ -40,7 +40,7 @@ func (r *replicated) runsProcess(ctx context.Context, srv raft.Server, incarnati
 func (r *replicated) recordAttempts(ctx context.Context, a typed.Attempts, begins bool) error {
 	if begins {
 		r.machine.beganAttempt.Store(true)
-		if r.exit.begun.Load() { // it would come after announceStop
+		if r.exit.begun.Load() { // it would come after beforeStop
 			return ErrClosed
 		}
 		a.Open = append(slices.Clip(a.Open), r.greeter.incarnation)
@@ -49,13 +49,14 @@ func (r *replicated) recordAttempts(ctx context.Context, a typed.Attempts, begin
 	return err
 }
 
-// announceStop records that this process does not end in a crash, if it may have open attempts.
-func (st *stopper) announceStop(ctx context.Context) {
-	if m := st.applier.typed; m == nil || !m.beganAttempt.Load() || st.exit.crashed.Load() {
+// beforeStop records that this process does not end in a crash, if it may have open attempts.
+func (m *replicatedMachine) beforeStop(ctx context.Context) {
+	s := m.host.Store
+	if !m.beganAttempt.Load() || s.exit.crashed.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	entry := typed.AttemptsUpdate{Stopped: st.greeter.incarnation}.Entry()
-	_ = Retry(ctx, st.Store, func() error { _, err := st.Propose(ctx, entry); return err }) // otherwise, each counts once
+	entry := typed.AttemptsUpdate{Stopped: s.greeter.incarnation}.Entry()
+	_ = Retry(ctx, s, func() error { _, err := s.Propose(ctx, entry); return err }) // otherwise, each counts once
 }

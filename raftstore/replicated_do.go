@@ -403,33 +403,6 @@ func (r *replicated) awaitApplied(index uint64) {
 	}
 }
 
-// errorOf returns the error that a response from the state machine stands for, or nil if the command has succeeded.
-func errorOf(resp *typed.Response) error {
-	switch {
-	case resp.Expired:
-		return errs.OutcomeUnknown(errors.New("the cluster has forgotten this node's latest commands"))
-	case resp.TooManyKeys:
-		return ErrTooManyKeys
-	case resp.KeyForgotten:
-		return errs.ErrKeyForgotten
-	case resp.KeyReused && resp.LostReason != "":
-		return fmt.Errorf("%w: it was used for a different command %s; if this is the same request, it was executed then, "+
-			"so don't send it with a new key", ErrInvalidKey, resp.LostReason)
-	case resp.KeyReused:
-		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
-	case resp.KeyUnverified:
-		return errs.OutcomeUnknown(errors.New(resp.LostReason +
-			"; nothing was executed now, so read the state to find out what the first command was"))
-	case resp.LostReason != "":
-		return lostResult(resp.LostReason)
-	case resp.Error != nil && resp.Causes != nil:
-		return &CommandError{*resp.Error, new(resp.Causes)}
-	case resp.Error != nil:
-		return &CommandError{Text: *resp.Error}
-	}
-	return nil
-}
-
 // decodeResult returns failure if that is not nil. Otherwise, it decodes the command's result into the zero value that
 // dst points to. The command has been executed by then, so a decoding error is an ErrResultLost.
 func (r *replicated) decodeResult(command any, resp *typed.Response, failure error, dst any) error {

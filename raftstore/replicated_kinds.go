@@ -28,7 +28,15 @@ import (
 // The zero value has no kinds. Register all of them before you start a node.
 type Kinds[S any] struct{ all []*typed.Kind }
 
-// Node is a Replicated whose apply function is Kinds.Apply.
+// Node is a Replicated whose apply function is Kinds.Apply. It has all methods of Store too, but a service needs only a few:
+//
+//   - [Kind.Do] and [Kind.DoWithKey] execute a command on it.
+//   - [Replicated.Read] reads the latest state.
+//   - [Replicated.Wait] waits for a state. [Replicated.ReadWithIndex] and [Replicated.Watch] follow the commands.
+//   - [Store.RunWhileLeader] runs work that only one node may do.
+//   - [Store.Failed] and [Store.Err] tell when and why it has stopped by itself, and [Store.Close] stops it.
+//
+// Most of the others are for operators, and package operator offers them as routes and commands.
 type Node[S any] = Replicated[S, Command, any]
 
 // Apply executes a command with the function of its kind. Pass it wherever an apply function is needed, such as to
@@ -150,27 +158,6 @@ func findKinds(p *typed.Program) error {
 	// Recorded outcomes must not depend on the order of registration.
 	slices.SortFunc(p.Outboxes, func(a, b *typed.Outbox) int { return cmp.Compare(a.Name, b.Name) })
 	return err
-}
-
-// checkCommandsIn returns an error if a program stores a Command anywhere but in the state's Timers. Only there would its
-// arguments be converted after an upgrade.
-func checkCommandsIn(p typed.Program) error {
-	types := []reflect.Type{p.State, p.Result}
-	if len(p.Kinds) == 0 {
-		types = append(types, p.Command)
-	}
-	for _, k := range p.Kinds {
-		types = append(types, k.Args, k.Result)
-	}
-	i := slices.IndexFunc(types, func(t reflect.Type) bool {
-		isCommand := func(t reflect.Type) bool { return t == reflect.TypeFor[Command]() }
-		// Marking Timers[Command] as seen makes the search skip it.
-		return containsType(t, isCommand, map[reflect.Type]bool{reflect.TypeFor[Timers[Command]](): true})
-	})
-	if i >= 0 {
-		return fmt.Errorf("raftstore: %v contains a raftstore.Command, which only the state's Timers may; store its arguments instead", types[i])
-	}
-	return nil
 }
 
 // A member would stop at a command whose kind it does not know. So before a node sends a command, it checks that all

@@ -35,8 +35,7 @@ func (d dateOnly) MarshalText() ([]byte, error) { return []byte(d.Format(time.Da
 
 // stateError returns the reason why a program with the state S is rejected, or nil.
 func stateError[S any]() error {
-	_, err := completeProgram(Config{}, typed.ProgramOf(func(*S, int) (int, error) { return 0, nil }), reflect.TypeFor[Timers[int]]())
-	return err
+	return completeProgram(Config{}, typed.ProgramOf(func(*S, int) (int, error) { return 0, nil }), reflect.TypeFor[Timers[int]]()).Err
 }
 
 func TestTypesThatGo126StoredDifferentlyAreRefusedWithTheRemedy(t *testing.T) {

@@ -141,7 +141,7 @@ func (r *replicated) wait(ctx context.Context, fulfilled func(state any) bool) e
 	for answered := false; err == nil && !answered; {
 		if err = r.checkAnswers(serving); err == nil {
 			err = r.machine.Wait(serving, func(state any) bool {
-				answered = r.logic.mayAnswer()
+				answered = r.mayAnswer()
 				return !answered || fulfilled(state)
 			})
 		}
@@ -149,7 +149,7 @@ func (r *replicated) wait(ctx context.Context, fulfilled func(state any) bool) e
 	return r.stopCause(ctx, serving, err)
 }
 
-// linearize is like Linearize, but retries until there is a leader. It also gives up when the node closes or is removed.
+// linearize is like Store.Linearize, but retries until there is a leader. It also gives up when the node closes or is removed.
 func (r *replicated) linearize(ctx context.Context) error {
 	serving, cancel := endingWith(ctx, &r.serving)
 	defer cancel()

@@ -26,7 +26,7 @@ func TestKeysGetDigestsOnlyOnceNoMemberRunsTheReleaseThatIgnoresThem(t *testing.
 		assert.Equal(g.t, "the dropped keys", node.inner.machine.Stats.DroppedKeys.Load(), 2)
 		g.n3.play(script{})
 		g.n3.hangUp()
-		g.until("the upgrade", node.versions.allFixZones)
+		g.until("the upgrade", node.inner.allFixZones)
 		assert.ErrorIs(g.t, "a retry after the upgrade", retry("2"), ErrResultLost)
 	})
 }

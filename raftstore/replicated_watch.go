@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"reflect"
-	"slices"
 	"sync"
 	"time"
 
@@ -57,8 +55,8 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 			yield(Change[C, R]{Index: after}, err)
 			return
 		}
-		r.inner.machine.watchers.Add(1)
-		defer r.inner.machine.watchers.Add(-1)
+		r.inner.machine.Stats.Watchers.Add(1)
+		defer r.inner.machine.Stats.Watchers.Add(-1)
 		serving, cancel := endingWith(ctx, &r.inner.answering)
 		defer cancel()
 		for index := after; ; {
@@ -67,7 +65,7 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 				return
 			}
 			change, err := r.nextChange(serving, index, topics)
-			if !r.inner.logic.mayAnswer() { // even the index of an error may skip commands that have a topic on the other nodes
+			if !r.inner.mayAnswer() { // even the index of an error may skip commands that have a topic on the other nodes
 				continue
 			}
 			if err != nil {
@@ -85,7 +83,7 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 // checkWatch validates the arguments of Watch. An index that this node has not applied may come from a node that is ahead
 // of it, so the index is rejected only if it is still too high after this node has caught up.
 func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []string) error {
-	if len(topics) > 0 && !hasTopics(r.machine.program) {
+	if len(topics) > 0 && !r.machine.program.HasTopics() {
 		return errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method")
 	}
 	if after <= r.AppliedIndex() {
@@ -98,24 +96,12 @@ func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []stri
 	return err
 }
 
-// hasTopics reports whether any command, argument or result type of the program is Watchable.
-func hasTopics(p typed.Program) bool {
-	kindHasTopics := func(k *typed.Kind) bool { return isWatchable(k.Args) || isWatchable(k.Result) }
-	return isWatchable(p.Command) || isWatchable(p.Result) || slices.ContainsFunc(p.Kinds, kindHasTopics)
-}
-
-// isWatchable reports whether t or a pointer to it implements Watchable.
-func isWatchable(t reflect.Type) bool {
-	watchable := reflect.TypeFor[Watchable]()
-	return t.Implements(watchable) || reflect.PointerTo(t).Implements(watchable)
-}
-
 // nextChange waits for the first log entry beyond the index after that has a command with one of the topics. It decodes
 // those commands and their results anew, so that watchers share no memory.
 func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topics []string) (Change[C, R], error) {
 	entry, err := r.inner.feed.Next(ctx, after, topics)
 	if errors.Is(err, ErrTooFarBehind) {
-		r.inner.machine.watchersBehind.Add(1)
+		r.inner.machine.Stats.WatchersBehind.Add(1)
 	}
 	change := Change[C, R]{Index: entry.Index}
 	for _, c := range entry.Commands {

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -16,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -106,11 +104,11 @@ func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer Tr
 	if meta.DataFormat > metadata.EffectiveDataFormat() {
 		return fmt.Errorf("%w: the archive is from a program that uses Replicate", ErrWrongVersion)
 	}
-	state, release, err := rs.prepare(archive, meta, metadata.Cluster)
+	state, err := rs.applier.machine.PrepareRestore(meta, metadata.Cluster, archive)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}
-	defer release()
+	defer state.Release()
 	if !allowUnpaused {
 		if err := rs.versions.checkAllPause(ctx); err != nil {
 			return fmt.Errorf("%w, or accept that with --allow-unpaused or RestoreAllowingUnpaused; nothing was restored", err)
@@ -121,7 +119,7 @@ func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer Tr
 
 // spoolArchive verifies an archive, and returns its state. Until the caller closes it, the state is in a temporary file in
 // the data directory, encrypted with this node's key if it has one.
-func (rs *restorer) spoolArchive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta ArchiveMeta, err error) {
+func (rs *restorer) spoolArchive(r io.Reader, trailer TrailerReader) (_ *storage.EncryptedFile, meta ArchiveMeta, err error) {
 	f, err := os.CreateTemp(rs.storage.Dir.Path, storage.RestoreFilePattern)
 	if err != nil {
 		return nil, meta, fmt.Errorf("raftstore: restore: %w", err)
@@ -161,20 +159,6 @@ func (rs *restorer) becomeLeader(ctx context.Context) (term uint64, _ error) {
 			return 0, err
 		}
 	}
-}
-
-// prepare returns the state to restore, and a function that releases it. A machine that is a RestorePreparer
-// converts the archive's state first.
-func (rs *restorer) prepare(archive *crypt.File, meta ArchiveMeta, cluster string) (io.WriterTo, func(), error) {
-	p, ok := rs.applier.machine.(RestorePreparer)
-	if !ok {
-		return bufio.NewReader(archive), func() {}, nil
-	}
-	snap, err := p.PrepareRestore(meta, cluster, archive)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", ErrBadSnapshot, err)
-	}
-	return snap, snap.Release, nil
 }
 
 // replaceState appends state to the log in chunks, and then commits the final entry. term is the term in which this node

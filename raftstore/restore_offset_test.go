@@ -5,7 +5,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // The leader may have copied the metadata before a restore was applied.
@@ -33,8 +33,8 @@ func TestMembersWithTwoDifferentOffsetsGetOneBeyondBoth(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		since := format.Position{Term: 99, Index: 1}
 		withOffset := func(offset uint64) script {
-			return reports(func(r *wire.Reply) {
-				r.Fitness = &wire.Fitness{AppliedTerm: since.Term, Applied: since.Index, Offset: offset}
+			return reports(func(r *peerrpc.Reply) {
+				r.Fitness = &peerrpc.Fitness{AppliedTerm: since.Term, Applied: since.Index, Offset: offset}
 			})
 		}
 		g.n2.play(withOffset(7))

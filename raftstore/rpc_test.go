@@ -6,11 +6,11 @@ import (
 	"net/rpc"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // callRPC calls a node as another node would.
-func callRPC(t *testing.T, addr, method string, q wire.Request) wire.Reply {
+func callRPC(t *testing.T, addr, method string, q peerrpc.Request) peerrpc.Reply {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -26,7 +26,7 @@ func callRPC(t *testing.T, addr, method string, q wire.Request) wire.Reply {
 	}
 	client := rpc.NewClient(conn)
 	defer client.Close()
-	var r wire.Reply
+	var r peerrpc.Reply
 	if err := client.Call(method, &q, &r); err != nil {
 		t.Fatalf("call %s: %v", method, err)
 	}

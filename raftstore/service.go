@@ -15,7 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Nodes call each other with net/rpc and gob, many calls at a time on one connection for each pair of nodes; see package
@@ -33,7 +32,6 @@ type greeter struct {
 	liveness   *liveness.Monitor
 	membership *membership.Manager
 	applier    *applier
-	versions   *versions
 	builds     *buildGuard
 	logic      *logicGuard
 
@@ -55,7 +53,7 @@ func (g *greeter) hello(to string) liveness.Hello {
 		Profile: liveness.Timers(g.cfg.Profile), Release: format.Release,
 		Protocol: network.ProtocolVersion, Cluster: info.Cluster, CallerLog: g.liveness.Positions.Of(to), IsLeader: g.node.IsLeader(),
 		LostData: info.Status() != storage.StatusMember, Replaying: g.membership.Replaying(), Applied: g.applier.applied.get(),
-		ClockMs: g.cfg.Clock().UnixMilli(), EmbeddedVersion: g.versions.ownEmbeddedVersion(), AcceptsBatches: true,
+		ClockMs: g.cfg.Clock().UnixMilli(), EmbeddedVersion: g.applier.traits.embeddedVersion, AcceptsBatches: true,
 	}
 	// If the version rose now, the previous release could no longer take over after a replay that does not match.
 	if g.logic.withholds.Load() {
@@ -68,10 +66,10 @@ func (g *greeter) hello(to string) liveness.Hello {
 		h.Members = append(h.Members, string(srv.ID))
 	}
 	h.Encrypts = !g.storage.Dir.Keys.Empty()
-	if g.applier.typed != nil {
-		h.LogTimeMs = g.applier.typed.clock.knownMs()
-		h.Features = g.applier.typed.Features()
-		h.KindHashes = g.applier.typed.KindHashes()
+	if t := &g.applier.traits; t.switchesBuilds {
+		h.LogTimeMs = t.clock.knownMs()
+		h.Features = t.features
+		h.KindHashes = t.kindHashes
 		h.RecordsOutcomes = true
 		h.Build = g.builds.own().Name
 		h.Formats = liveness.DataFormats{MaxSupported: format.DataFormat2, Active: g.membership.DataFormat()}
@@ -88,8 +86,8 @@ func (g *greeter) observeHello(h liveness.Hello) {
 	if h.HasRecoveries {
 		g.membership.AskForRecoveries(h.ID)
 	}
-	if g.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == g.storage.Dir.Info().Cluster {
-		g.applier.typed.clock.observePeer(time.UnixMilli(h.LogTimeMs), h.Applied)
+	if h.LogTimeMs != 0 && h.Cluster == g.storage.Dir.Info().Cluster {
+		g.applier.traits.clock.observePeer(time.UnixMilli(h.LogTimeMs), h.Applied)
 	}
 }
 
@@ -103,7 +101,7 @@ type service struct {
 
 // run serves a call with f, unless this node is closing or is not admitted to a cluster. The context of f ends when the
 // caller gives up.
-func (svc *service) run(req *wire.Request, reply *wire.Reply, f func(context.Context) error) error {
+func (svc *service) run(req *peerrpc.Request, reply *peerrpc.Reply, f func(context.Context) error) error {
 	if !svc.store.node.Gate.Enter() {
 		setReplyError(reply, ErrClosed)
 		return nil
@@ -114,7 +112,7 @@ func (svc *service) run(req *wire.Request, reply *wire.Reply, f func(context.Con
 		return nil
 	}
 	if err := svc.Handle(req, f); errors.Is(err, ErrMemoryFull) && !errors.Is(err, ErrOutcomeUnknown) {
-		peerrpc.SetMemoryFull(reply, err, svc.store.applier.typed != nil)
+		peerrpc.SetMemoryFull(reply, err, svc.store.applier.traits.retries)
 	} else if err != nil {
 		setReplyError(reply, err)
 	}
@@ -123,7 +121,7 @@ func (svc *service) run(req *wire.Request, reply *wire.Reply, f func(context.Con
 
 // setReplyError stores err in a reply, with the hint about the leader if it is a NotLeaderError. An unknown outcome takes
 // precedence, because ErrNotLeader would tell the caller that nothing was executed.
-func setReplyError(reply *wire.Reply, err error) {
+func setReplyError(reply *peerrpc.Reply, err error) {
 	if e, ok := errors.AsType[*NotLeaderError](err); ok && !errors.Is(err, ErrOutcomeUnknown) {
 		peerrpc.SetNotLeader(reply, err, raftnode.Peer{ID: e.LeaderID, Addr: e.LeaderAddr})
 		return
@@ -132,7 +130,7 @@ func setReplyError(reply *wire.Reply, err error) {
 }
 
 // ReadIndex runs a round of the read protocol for a follower; see read.go.
-func (svc *service) ReadIndex(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) ReadIndex(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) (err error) {
 		if !svc.store.IsLeader() {
 			return svc.store.node.NotLeaderError()
@@ -144,24 +142,24 @@ func (svc *service) ReadIndex(req *wire.Request, reply *wire.Reply) error {
 }
 
 // Join serves a forwarded Store.Join.
-func (svc *service) Join(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Join(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error {
 		return svc.store.members.joinLocal(ctx, Peer{ID: req.PeerID, Addr: req.PeerAddr}, req.Voter)
 	})
 }
 
 // Remove serves a forwarded Store.Remove.
-func (svc *service) Remove(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Remove(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.members.removeLocal(ctx, req.PeerID) })
 }
 
 // Transfer serves a forwarded Store.Transfer.
-func (svc *service) Transfer(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Transfer(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.succession.transferLocal(ctx, requested, req.PeerID) })
 }
 
 // Admit receives a leader's admission of this node. It does not go through run, because the node is not admitted yet.
-func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Admit(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	end := format.Position{Term: req.Term, Index: req.Index}
 	err := svc.store.membership.Admit(membership.Admission{Cluster: req.Cluster, Version: req.Version, Log: end, DataFormat: req.DataFormat})
 	// Stop if the node is rejected while its own version is held back (versions.isHeld). It would otherwise wait forever,
@@ -178,11 +176,15 @@ func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 // Position serves the other members' polls, and their questions before an election. It returns the durable end of this
 // node's log, its part in elections (see package election), its problems and warnings, its links to the other voters (see
 // voters.go), its wall-clock time, and its eligibility.
-func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Position(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	p := svc.store.node.Position()
 	reply.Index, reply.Term = p.Index, p.Term
 	reply.Detail = svc.store.reporter.problem()
 	reply.Harmless = reply.Detail != "" && svc.store.reporter.obstacle() == ""
+	reply.Disk = peerrpc.DiskWorks
+	if svc.store.storage.Problem() != "" {
+		reply.Disk = peerrpc.DiskFails
+	}
 	reply.Reach = svc.store.voters.reachable()
 	reply.ClockMs = svc.store.cfg.Clock().UnixMilli()
 	reply.SyncTime = svc.store.storage.Log.Syncs.Expected()
@@ -207,7 +209,7 @@ func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 }
 
 // Ask serves a forwarded Store.Ask, if this node is the leader.
-func (svc *service) Ask(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Ask(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) (err error) {
 		if !svc.store.IsLeader() {
 			return svc.store.node.NotLeaderError()
@@ -232,7 +234,7 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := s.peers.Call(ctx, leader, "Ask", wire.Request{Data: bytes.Clone(question)})
+	reply, err := s.peers.Call(ctx, leader, "Ask", peerrpc.Request{Data: bytes.Clone(question)})
 	return reply.Data, err
 }
 
@@ -246,7 +248,7 @@ func respond(ctx context.Context, answer func(context.Context, []byte) ([]byte, 
 }
 
 // onLeader runs local if this node leads, or else calls method with req on the leader.
-func (fw *forwarder) onLeader(ctx context.Context, method string, req wire.Request, local func() error) error {
+func (fw *forwarder) onLeader(ctx context.Context, method string, req peerrpc.Request, local func() error) error {
 	if !fw.node.Gate.Enter() {
 		return ErrClosed
 	}

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // Each node tells the other members how its process is set up, so that they can notice differences. It sends notes, which
 // the program writes and compares itself, and hashes of the settings that should be equal, which Status compares. Both
-// bypass the log: they travel in the wire.Fitness that eligibilityChecker.report returns to the members' polls.
+// bypass the log: they travel in the peerrpc.Fitness that eligibilityChecker.report returns to the members' polls.
 
 // SetNote tells the other members something about this process, without the log. A node's Config.Fit can then compare
 // its setup with theirs. Notes are sent every second, so keep them short. An empty note deletes the topic.
@@ -64,7 +64,7 @@ func (n *notes) all() map[string]string {
 }
 
 // settingsOf returns the hashed settings that should be equal on all nodes: some of raftstore's own, and Config.Settings.
-func settingsOf(c Config) []wire.Setting {
+func settingsOf(c Config) []peerrpc.Setting {
 	all := map[string]string{
 		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
 		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName, "VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
@@ -75,10 +75,10 @@ func settingsOf(c Config) []wire.Setting {
 
 // hashSettings returns a short hash of each setting, sorted by name. duty is empty for the node's own settings. The values
 // never leave this node, because any of them may be secret.
-func hashSettings(duty string, settings map[string]string) (out []wire.Setting) {
+func hashSettings(duty string, settings map[string]string) (out []peerrpc.Setting) {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		sum := sha256.Sum256([]byte(name + "=" + settings[name]))
-		out = append(out, wire.Setting{Duty: duty, Name: name, Hash: binary.BigEndian.Uint32(sum[:])})
+		out = append(out, peerrpc.Setting{Duty: duty, Name: name, Hash: binary.BigEndian.Uint32(sum[:])})
 	}
 	return out
 }
@@ -87,15 +87,15 @@ func hashSettings(duty string, settings map[string]string) (out []wire.Setting) 
 // member sends a new report.
 type comparedSettings struct {
 	duties   *heldDuties
-	reports  map[string]*wire.Fitness // the reports of the other members
-	minority map[string]string        // by member, the result of minoritySettings as one text
+	reports  map[string]*peerrpc.Fitness // the reports of the other members
+	minority map[string]string           // by member, the result of minoritySettings as one text
 }
 
 // warnAboutSettings adds a warning to each member whose value of a setting differs from that of at least half of the
 // reporting members.
 func (rp *reporter) warnAboutSettings(members []Member) {
 	duties := rp.duties.current()
-	reports := make(map[string]*wire.Fitness)
+	reports := make(map[string]*peerrpc.Fitness)
 	for _, m := range members {
 		if peer, _ := rp.liveness.Member(m.ID); peer.Up && peer.Eligibility != nil {
 			reports[m.ID] = peer.Eligibility
@@ -119,9 +119,9 @@ func (rp *reporter) warnAboutSettings(members []Member) {
 
 // minoritySettings returns the names of the settings in which own differs from at least half of all reports, which include
 // own. The settings of a duty are only compared among the nodes that have that duty.
-func minoritySettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
-	hasDuty := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
-	dissent := make(map[wire.Setting]int)
+func minoritySettings(own *peerrpc.Fitness, all map[string]*peerrpc.Fitness) (names []string) {
+	hasDuty := func(f *peerrpc.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
+	dissent := make(map[peerrpc.Setting]int)
 	for _, other := range all {
 		for _, key := range differingSettings(own.Settings, other.Settings) {
 			if hasDuty(own, key.Duty) && hasDuty(other, key.Duty) {
@@ -145,24 +145,24 @@ func minoritySettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []
 }
 
 // describeSetting returns "NAME of DUTY", or just the name for a setting that belongs to no duty.
-func describeSetting(s wire.Setting) string {
+func describeSetting(s peerrpc.Setting) string {
 	return strings.TrimSuffix(s.Name+" of "+s.Duty, " of ")
 }
 
 // differingSettings returns the settings that only one of a and b has, or that have different hashes in them. The results
 // have no Hash.
-func differingSettings(a, b []wire.Setting) []wire.Setting {
+func differingSettings(a, b []peerrpc.Setting) []peerrpc.Setting {
 	if slices.Equal(a, b) {
 		return nil
 	}
-	count := make(map[wire.Setting]int)
-	keys := make(map[wire.Setting]bool)
+	count := make(map[peerrpc.Setting]int)
+	keys := make(map[peerrpc.Setting]bool)
 	for _, s := range slices.Concat(a, b) {
 		count[s]++
 	}
 	for s, n := range count {
 		if n == 1 {
-			keys[wire.Setting{Duty: s.Duty, Name: s.Name}] = true
+			keys[peerrpc.Setting{Duty: s.Duty, Name: s.Name}] = true
 		}
 	}
 	return slices.Collect(maps.Keys(keys))

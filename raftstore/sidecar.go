@@ -101,7 +101,7 @@ func (c Sidecar) StateIsEmpty() bool { return c.stateIsEmpty(context.Background(
 
 // stateIsEmpty is StateIsEmpty with a context.
 func (c Sidecar) stateIsEmpty(ctx context.Context) bool {
-	return c.s.applier.typed != nil && c.s.applier.typed.IsEmpty(ctx)
+	return c.s.applier.machine.IsEmpty(ctx)
 }
 
 // Warn sets a function whose result, unless it is empty, is added to this node's Member.Warning. It must not block.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
@@ -32,7 +32,7 @@ type compactor struct {
 	applier *applier
 	logic   *logicGuard
 
-	saving   longlock.Mutex // held while raft takes a snapshot
+	saving   syncutil.Mutex // held while raft takes a snapshot
 	trailing uint64         // how many entries a regular snapshot leaves in the log; guarded by saving
 }
 
@@ -89,8 +89,8 @@ func (co *compactor) compact() {
 		newBytes := counts.bytes.Load()
 		co.saving.Lock()
 		co.trailing = trailing
-		err := co.save(trailing)                                    // raft logs failures
-		if r := co.applier.rebuilder; r != nil && r.failed.Load() { // the copy was unusable, so this one uses the live state
+		err := co.save(trailing) // raft logs failures
+		if co.applier.machine.shouldRepeatSnapshot() {
 			err = co.save(trailing)
 		}
 		co.saving.Unlock()
@@ -107,14 +107,12 @@ func (co *compactor) save(trailing uint64) error {
 	if err := co.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing }); err != nil {
 		return err
 	}
-	if b := co.applier.rebuilder; b != nil {
-		b.chooseMethod()
-	}
+	co.applier.machine.prepareSnapshot()
 	return co.node.WaitFuture(co.node.Raft.Snapshot())
 }
 
 // takeSnapshot makes raft take a snapshot, and returns the id of the newest one. It tries again if the snapshot was aborted
-// by a restore, or because the rebuilder's copy was unusable.
+// by a restore, or because a copy of the state was unusable.
 func (co *compactor) takeSnapshot(ctx context.Context) (string, error) {
 	if err := co.applier.applied.wait(ctx, co.logic.replayEnd, co.node.Closing); err != nil {
 		return "", err

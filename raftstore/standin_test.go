@@ -17,7 +17,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // standIn speaks the protocols of a node. It stores every entry and grants every vote, unless its script says otherwise.
@@ -53,15 +52,15 @@ type script struct {
 }
 
 // replies has a function for each method whose reply is changed.
-type replies map[string]func(*wire.Request, *wire.Reply)
+type replies map[string]func(*peerrpc.Request, *peerrpc.Reply)
 
-func failsWith(err error) func(*wire.Request, *wire.Reply) {
-	return func(_ *wire.Request, r *wire.Reply) { setReplyError(r, err) }
+func failsWith(err error) func(*peerrpc.Request, *peerrpc.Reply) {
+	return func(_ *peerrpc.Request, r *peerrpc.Reply) { setReplyError(r, err) }
 }
 
 // reports is the script of a node that changes its reply to polls.
-func reports(change func(*wire.Reply)) script {
-	return script{calls: replies{"Position": func(_ *wire.Request, r *wire.Reply) { change(r) }}}
+func reports(change func(*peerrpc.Reply)) script {
+	return script{calls: replies{"Position": func(_ *peerrpc.Request, r *peerrpc.Reply) { change(r) }}}
 }
 
 // storesAfter is the script of a node that answers heartbeats at once, but stores entries only when wait has returned.
@@ -207,7 +206,7 @@ func (p *standIn) answerRaft(rpc raft.RPC) any {
 	panic(fmt.Sprintf("a stand-in cannot answer a %T", rpc.Command))
 }
 
-func (p *standIn) answer(method string, q *wire.Request, r *wire.Reply) error {
+func (p *standIn) answer(method string, q *peerrpc.Request, r *peerrpc.Reply) error {
 	if change := p.receive(method).calls[method]; change != nil {
 		change(q, r)
 	}
@@ -219,44 +218,48 @@ type standInService struct {
 	*peerrpc.ServerConn
 }
 
-func (v standInService) Able(q *wire.Request, r *wire.Reply) error { return v.answer("Able", q, r) }
-func (v standInService) Checksum(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Able(q *peerrpc.Request, r *peerrpc.Reply) error {
+	return v.answer("Able", q, r)
+}
+func (v standInService) Checksum(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("Checksum", q, r)
 }
-func (v standInService) Propose(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Propose(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("Propose", q, r)
 }
-func (v standInService) ProposeBatch(q *wire.Request, r *wire.Reply) error {
+func (v standInService) ProposeBatch(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("ProposeBatch", q, r)
 }
-func (v standInService) ReadIndex(q *wire.Request, r *wire.Reply) error {
+func (v standInService) ReadIndex(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("ReadIndex", q, r)
 }
-func (v standInService) Remove(q *wire.Request, r *wire.Reply) error { return v.answer("Remove", q, r) }
-func (v standInService) Stopping(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Remove(q *peerrpc.Request, r *peerrpc.Reply) error {
+	return v.answer("Remove", q, r)
+}
+func (v standInService) Stopping(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("Stopping", q, r)
 }
-func (v standInService) Transfer(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Transfer(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("Transfer", q, r)
 }
 
-func (v standInService) Admit(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Admit(q *peerrpc.Request, r *peerrpc.Reply) error {
 	v.locked(func() { v.cluster = q.Cluster })
 	v.monitor.RenewHello()
 	return v.answer("Admit", q, r)
 }
 
-func (v standInService) Position(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Position(q *peerrpc.Request, r *peerrpc.Reply) error {
 	_, end := v.self()
 	r.Term, r.Index = end.Term, end.Index
-	r.Fitness, r.Backers = new(wire.Fitness), 2
+	r.Fitness, r.Backers = new(peerrpc.Fitness), 2
 	return v.answer("Position", q, r)
 }
 
 var realNode = raftnode.Peer{ID: "n1", Addr: "n1"}
 
 // call calls a method of the real node.
-func (p *standIn) call(method string, q wire.Request) (wire.Reply, error) {
+func (p *standIn) call(method string, q peerrpc.Request) (peerrpc.Reply, error) {
 	return p.client.Call(p.rig.ctx(), realNode, method, q)
 }
 
@@ -335,6 +338,6 @@ func membersEntry(ids ...string) raft.Log {
 	return raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configurationOf(peers))}
 }
 
-func (v standInService) Outcomes(q *wire.Request, r *wire.Reply) error {
+func (v standInService) Outcomes(q *peerrpc.Request, r *peerrpc.Reply) error {
 	return v.answer("Outcomes", q, r)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/timedlog"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
@@ -47,8 +47,8 @@ type reporter struct {
 
 	leaderLostAt    atomic.Pointer[time.Time]        // when this node lost its leader; nil while one is known
 	setAside        atomic.Pointer[string]           // the warning about data that a repair has kept, or nil
-	idleOutboxes    atomic.Pointer[string]           // the warning of watchOutboxes, or nil
-	snapshotPause   atomic.Pointer[string]           // the warning of replicatedMachine.reportPause, or nil
+	neglectedWork   atomic.Pointer[string]           // the warning about a leader's work that the program does not do, or nil
+	snapshotPause   atomic.Pointer[string]           // the warning about a snapshot that has held up commands, or nil
 	awaitedState    atomic.Pointer[string]           // the problem of takeover.reportWait, or nil
 	compared        atomic.Pointer[comparedSettings] // caches the comparison of the members' settings
 	raftLimitations []string                         // set once by checkRaft
@@ -120,7 +120,7 @@ type Status struct {
 	Applied     uint64    // highest index applied to the machine
 	LastIndex   uint64    // highest index in the local log
 	SnapshotAt  uint64    // index of the newest snapshot
-	Restores    uint64    // snapshots installed since start
+	Restores    uint64    // snapshots and archives loaded since start
 	LeaderID    string    // "" if unknown
 	LeaderAddr  string    // "" if unknown
 	LastContact time.Time // with the leader; zero if this node leads or has never heard from one
@@ -150,6 +150,8 @@ type Status struct {
 	// Pause identifies the pause that keeps the outboxes of a Replicated from delivering, or is empty; see Store.PlanResume.
 	// A health check should fail on it, but a readiness probe should not.
 	Pause string `json:",omitempty"`
+	// DisabledKinds has the sorted names of the kinds that are switched off; see Store.DisableKind.
+	DisabledKinds []string `json:",omitempty"`
 }
 
 // Status describes this node and what it knows about the others.
@@ -170,9 +172,7 @@ func (s *Store) Status() Status {
 	st.MinVersion = s.membership.MinVersion()
 	st.ReplaysFrom, st.OldLogic = s.replay.status()
 	st.NoRollback = s.builds.rollbackNote()
-	if s.applier.typed != nil {
-		st.Pause = s.applier.typed.PauseID()
-	}
+	s.applier.machine.completeStatus(&st)
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
 		switch {
@@ -322,13 +322,18 @@ func (rp *reporter) leaderlessProblem() string {
 	return "it has had no leader since " + timeOfDay(*lost)
 }
 
+// trouble returns the part of this node's Member.Problem that concerns the program's work. It must not block.
+func (rp *reporter) trouble() string {
+	return joinNonEmpty("; ", rp.memory.trouble(), joinNonEmpty("; ", rp.applier.machine.Troubles()...))
+}
+
 // warning returns this node's Member.Warning. Every other member asks for it once a second, so it must not block.
 func (rp *reporter) warning() string {
 	var warnings []string
 	if warn := rp.sidecar.warning.Load(); warn != nil {
 		warnings = append(warnings, (*warn)())
 	}
-	for _, text := range []*string{rp.setAside.Load(), rp.idleOutboxes.Load(), rp.snapshotPause.Load()} {
+	for _, text := range []*string{rp.setAside.Load(), rp.neglectedWork.Load(), rp.snapshotPause.Load()} {
 		if text != nil {
 			warnings = append(warnings, *text)
 		}
@@ -340,12 +345,10 @@ func (rp *reporter) warning() string {
 			warnings = append(warnings, reasons[0].Error())
 		}
 	}
-	if timedlog.IsBlocked(rp.node.Logger) {
+	if syncutil.LoggerIsBlocked(rp.node.Logger) {
 		warnings = append(warnings, "its logger is blocked, and may lose lines; check whatever reads its log")
 	}
-	if m := rp.applier.typed; m != nil && rp.node.IsLeader() {
-		warnings = append(warnings, m.keysWarning(), m.timersWarning())
-	}
+	warnings = append(warnings, rp.applier.machine.Warnings()...)
 	warnings = append(warnings, rp.raftWarnings()...)
 	return joinNonEmpty(warningSeparator, warnings...)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestStatusNamesTheProblemOfEachMember(t *testing.T) {
@@ -19,7 +19,7 @@ func TestStatusNamesTheProblemOfEachMember(t *testing.T) {
 		synctest.Wait()
 		g.wantText("a member with other timers", g.statusOf("n2").Problem, "timer profiles differ")
 
-		g.n3.play(reports(func(r *wire.Reply) { r.Index-- }))
+		g.n3.play(reports(func(r *peerrpc.Reply) { r.Index-- }))
 		g.until("a member that lags to be unhealthy", func() bool { return !g.statusOf("n3").Healthy })
 		g.wantText("its problem", g.statusOf("n3").Problem, "1 log entries behind")
 		g.n3.play(script{})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 func TestAFormerLeaderStandsItselfIfNoOtherNodeCanWin(t *testing.T) {
@@ -38,7 +38,7 @@ func TestAFormerLeaderDoesNotDeposeTheNext(t *testing.T) {
 		},
 		"only the others do": func(g *rig) {
 			next := g.Status().Term + 1
-			g.play(reports(func(r *wire.Reply) { r.LedTerm = next }))
+			g.play(reports(func(r *peerrpc.Reply) { r.LedTerm = next }))
 		},
 	}, func(g *rig, elect func(*rig)) {
 		g.syncTime.Store(int64(10 * time.Millisecond))

@@ -45,7 +45,7 @@ type Store struct {
 	// generates each method of Store again for each of a program's state types.
 	voters     voterView          // voters.go: what the other voters have reported
 	forwarder  forwarder          // service.go: calls the leader
-	versions   versions           // versions.go: what all members support
+	versions   versions           // versions.go: the versions of this node and the cluster
 	certs      certWatcher        // certificates.go: reloads the TLS files
 	reader     reader             // read.go: linearizable reads
 	campaigner campaigner         // campaign.go: steps down, and starts elections
@@ -59,7 +59,6 @@ type Store struct {
 	replay     replayStart        // old_logic.go: when old functions can go
 	converter  converter          // data_format.go: switches data formats
 	archiver   archiver           // backup.go: writes backups
-	purger     purger             // purge.go: deletes the history
 	checker    eligibilityChecker // eligibility.go: whether this node could lead
 	reporter   reporter           // status.go: problems and warnings
 	greeter    greeter            // service.go: describes this node to the others
@@ -70,7 +69,8 @@ type Store struct {
 	watch      progressWatch      // progress.go: finds stalls, and other reasons to give way
 	epochs     epochRunner        // leadership.go: runs the leader's tasks
 
-	// Apart from the exported API, only the three types that coordinate the whole node hold the Store: opener, service and stopper.
+	// Apart from the exported API and a Replicated's machineHost, only the three types that coordinate the whole node hold the
+	// Store: opener, service and stopper.
 	stopper stopper // close.go: shuts the node down
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -34,7 +34,7 @@ type switcher struct {
 	voters     *voterView
 	builds     *buildGuard
 
-	switching  longlock.Mutex // held during a switch, and the handover that follows it
+	switching  syncutil.Mutex // held during a switch, and the handover that follows it
 	failed     atomic.Pointer[failedSwitch]
 	aloneSince atomic.Pointer[time.Time] // since when no other voter could take over from this leader, or nil
 }
@@ -118,7 +118,7 @@ func (sw *switcher) acceptOwn(ctx context.Context, own *build.Standing, consent 
 	return err
 }
 
-// handOverWithState calls transfer, which makes the voter to the leader. If that voter may not act, it first switches to the
+// handOverWithState calls transfer, which hands leadership to a voter. If that voter may not act, it first switches to the
 // voter's build, and waits until the voter has applied the switch.
 func (sw *switcher) handOverWithState(to raftnode.Peer, transfer func() error) error {
 	if !sw.builds.inEffect() || !sw.builds.mayAct() || sw.builds.differs() {
@@ -163,7 +163,7 @@ func (sw *switcher) switchWhileActing(to *build.Standing, then func() error) err
 	// While a stuck reader has the state, commands must go on reaching the applier, whose stall makes this node give way.
 	ctx, cancel := context.WithTimeout(sw.node.Gate.Ctx, stuckVoterWait)
 	defer cancel()
-	if err := sw.applier.typed.View(ctx, "", func(any) {}); err != nil {
+	if err := sw.applier.machine.awaitReaders(ctx); err != nil {
 		return fmt.Errorf("cannot switch builds, because the state is locked: %w", err)
 	}
 	cancel()
@@ -223,7 +223,7 @@ func (sw *switcher) naming(to *build.Standing) format.Switch {
 
 // nameFirstBuild puts this node's build in force if none is.
 func (sw *switcher) nameFirstBuild(ctx context.Context) {
-	if md := sw.applier.metadata.Load(); sw.applier.typed != nil && md != nil && md.Builds.Since == 0 {
+	if md := sw.applier.metadata.Load(); sw.applier.traits.switchesBuilds && md != nil && md.Builds.Since == 0 {
 		first := sw.naming(&build.Standing{Build: sw.builds.own(), OwnTypes: sw.applier.origin.types, OwnCommands: sw.applier.origin.commands})
 		first.Unchecked = true
 		_, _ = sw.node.Commit(ctx, first.NoOp()) // maintain tries again

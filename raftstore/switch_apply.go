@@ -106,9 +106,9 @@ func (a *applier) applyNoOp(entry *raft.Log) {
 
 // pauseLogTime stops the log time at the leader's, unless that is 0. So no lease expires while its holder cannot renew it.
 func (a *applier) pauseLogTime(index uint64, atMs int64) {
-	if a.typed != nil && atMs != 0 {
+	if atMs != 0 {
 		a.origin.paused = true
-		a.typed.clock.pause(index, time.UnixMilli(atMs))
+		a.traits.clock.pause(index, time.UnixMilli(atMs))
 	}
 }
 
@@ -116,20 +116,20 @@ func (a *applier) pauseLogTime(index uint64, atMs int64) {
 func (a *applier) resumeLogTime() {
 	if a.origin.paused {
 		a.origin.paused = false
-		a.typed.clock.resume()
+		a.traits.clock.resume()
 	}
 }
 
 // compareChecksum makes a foreign state exact if it equals the leader's. An exact one that differs stays exact, because a replay must
 // never leave the cluster without one, but the leader learns of it. The checks of progress allow as much time as for a snapshot.
 func (a *applier) compareChecksum(index uint64, s format.Switch) {
-	if s.Index != index || a.typed == nil || a.mismatch() != nil || a.origin.suppliedSum.Swap(0) == s.Checksum {
+	if s.Index != index || !a.traits.switchesBuilds || a.mismatch() != nil || a.origin.suppliedSum.Swap(0) == s.Checksum {
 		return
 	}
 	a.snapshotBeganAt.Store(new(time.Now()))
 	defer a.snapshotBeganAt.Store(nil)
 	switch b := a.builds(); {
-	case a.typed.exactChecksum(context.Background(), s.ResultsFromMs) != s.Checksum:
+	case a.machine.exactChecksum(context.Background(), s.ResultsFromMs) != s.Checksum:
 		a.origin.differedAt.Store(index)
 	case b.ForeignFrom != 0:
 		a.setBuilds(b.Exact())
@@ -176,11 +176,8 @@ func (a *applier) applySwitch(entry *raft.Log, s format.Switch) error {
 
 // loadSwitch loads the state of a switch. The checks of progress allow it as much time as a snapshot.
 func (a *applier) loadSwitch(r *chunkReader) error {
-	if a.typed == nil { // an offline command has wrapped the machine
-		return a.machine.Restore(r)
-	}
 	a.snapshotBeganAt.Store(new(time.Now()))
 	defer a.snapshotBeganAt.Store(nil)
-	r.steps = &a.typed.Stats.ApplySteps
-	return a.typed.adopt(r)
+	r.steps = a.traits.steps
+	return a.machine.adopt(r)
 }

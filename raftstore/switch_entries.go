@@ -26,7 +26,7 @@ var errSwitchInterrupted = errors.New("raftstore: another log entry has interrup
 // beginning returns the entry that begins a switch.
 func (sw *switcher) beginning() raft.Log {
 	var s format.Switch
-	if ms := sw.applier.typed.clock.knownMs(); ms != 0 {
+	if ms := sw.applier.traits.clock.knownMs(); ms != 0 {
 		s.LogTimeMs = ms + 1 // rounded up, so that the log time does not go back
 	}
 	return s.NoOp()
@@ -35,26 +35,26 @@ func (sw *switcher) beginning() raft.Log {
 // compareStates commits the checksum of this node's state, and reports whether that has left no need for a copy before the build of
 // a member takes over.
 func (sw *switcher) compareStates(ctx context.Context, to *build.Standing) (agree bool, err error) {
-	machine := sw.applier.typed
+	a := sw.applier
 	ignoresChecksums := func(srv raft.Server) bool {
 		peer, _ := sw.liveness.Member(string(srv.ID))
 		return peer.Up && peer.Hello.Release < format.ReleaseWithChecksums
 	}
-	if to.OwnTypes != machine.typesSum || sw.builds.findings.anyDiffers() || slices.ContainsFunc(sw.node.Servers(), ignoresChecksums) {
+	if to.OwnTypes != a.origin.types || sw.builds.findings.anyDiffers() || slices.ContainsFunc(sw.node.Servers(), ignoresChecksums) {
 		return false, nil
 	}
 	if _, err := sw.node.Commit(ctx, sw.beginning()); err != nil {
 		return false, err
 	}
 	began := time.Now()
-	s := format.Switch{Index: sw.applier.origin.switchBegin.Load() + 1}
-	s.ResultsFromMs = machine.clock.Now().Add(-sw.cfg.KeyRetention).UnixMilli()
-	sum := func() error { s.Checksum = machine.exactChecksum(ctx, s.ResultsFromMs); return nil }
+	s := format.Switch{Index: a.origin.switchBegin.Load() + 1}
+	s.ResultsFromMs = a.traits.clock.Now().Add(-sw.cfg.KeyRetention).UnixMilli()
+	sum := func() error { s.Checksum = a.machine.exactChecksum(ctx, s.ResultsFromMs); return nil }
 	if err := sw.await(ctx, sum); err != nil || s.Checksum == 0 {
 		return false, err
 	}
-	sw.applier.origin.suppliedSum.Store(s.Checksum)
-	defer sw.applier.origin.suppliedSum.Store(0)
+	a.origin.suppliedSum.Store(s.Checksum)
+	defer a.origin.suppliedSum.Store(0)
 	if _, err := sw.node.Commit(ctx, s.NoOp()); err != nil {
 		return false, err
 	}
@@ -81,7 +81,7 @@ func (sw *switcher) lacksState(ctx context.Context, p raftnode.Peer, b format.Bu
 		case s == nil, s.Build != b && !s.IsExact():
 			return false
 		case s.Applied >= index:
-			return !s.IsExact() || s.Since != sw.applier.builds().Since || (s.DifferedAt == index && s.OwnTypes == sw.applier.typed.typesSum)
+			return !s.IsExact() || s.Since != sw.applier.builds().Since || (s.DifferedAt == index && s.OwnTypes == sw.applier.origin.types)
 		case time.Now().After(deadline) || !retry.Sleep(ctx, 2*time.Millisecond):
 			return s.Build == b
 		}
@@ -97,7 +97,7 @@ func (sw *switcher) copyState(ctx context.Context, s format.Switch) error {
 	term, _ := result.(uint64)
 	begin := sw.applier.origin.switchBegin.Load()
 	var state roundtrip.Buffer // the chunks cannot be committed while the machine is locked for writing them
-	write := func() error { _, err := sw.applier.typed.WriteSnapshot(cancelableWriter{ctx, &state}); return err }
+	write := func() error { _, err := sw.applier.machine.WriteSnapshot(cancelableWriter{ctx, &state}); return err }
 	if err := sw.await(ctx, write); err != nil {
 		return err
 	}

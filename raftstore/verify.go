@@ -15,17 +15,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // The same log must produce the same state on every node, which holds only if the user's machine is deterministic. This
 // file checks that in two ways, neither of which writes to the log. Verify compares checksums of the whole states at one
-// index, and findings keeps its results. For a Replicated, compareResults also compares checksums of the latest commands'
+// index, and findings keeps its results. With traits.results, compareResults also compares checksums of the latest commands'
 // results all the time. See "Comparing states" in DESIGN.md.
 
 // verifier compares the nodes' states and results.
@@ -123,10 +121,10 @@ func (vf *verifier) verifyOnce() {
 // onRequest names the value false of the argument routine of verifier.verify.
 const onRequest = false
 
-// verify implements Verify. If routine is true, the nodes of a large Replicated hash rebuilt copies instead of their live
-// states, so that no command is held up. cost is the time that this node's own checksums have taken.
+// verify implements Verify. If routine is true, nodes with traits.hashesCopies may hash rebuilt copies instead of their
+// live states, so that no command is held up. cost is the time that this node's own checksums have taken.
 func (vf *verifier) verify(ctx context.Context, routine bool) (_ Verification, cost time.Duration, _ error) {
-	if _, ok := vf.applier.machine.(Deterministic); !ok {
+	if vf.applier.traits.captureChecksum == nil {
 		return Verification{}, 0, errNotDeterministic
 	}
 	if !vf.node.Gate.Enter() {
@@ -146,7 +144,7 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (_ Verification, c
 		switch {
 		case err == nil:
 			v.markDiffering()
-			vf.announce(ctx, v, routine && vf.applier.typed != nil)
+			vf.announce(ctx, v, routine && vf.applier.traits.hashesCopies)
 			v.Index = vf.applier.externalIndex(v.Index)
 			return v, cost, nil
 		case errors.Is(err, errIndexPassed):
@@ -166,17 +164,12 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	members := vf.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	req := wire.Request{
-		Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(),
+	req := peerrpc.Request{
+		Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.applier.traits.embeddedVersion,
 		Routine: routine,
 	}
-	req.Flat = vf.applier.typed != nil
-	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {
-		req.Marshaled = len(opaque) > 0
-	} else {
-		v.SkippedFields = opaque
-	}
-	replies, began := make([]wire.Reply, len(members)), time.Now()
+	v.SkippedFields = vf.applier.machine.prepareComparison(&req)
+	replies, began := make([]peerrpc.Reply, len(members)), time.Now()
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID = string(srv.ID)
@@ -210,7 +203,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 
 // markOtherBuilds sets OtherBuild for the foreign members that agree with no other kind of member. It skips one whose state has
 // other types than all of those, because the checksums then say nothing.
-func (v *Verification) markOtherBuilds(replies []wire.Reply) {
+func (v *Verification) markOtherBuilds(replies []peerrpc.Reply) {
 	trusted, types := make(map[string]bool), make(map[string]bool)
 	for i, m := range v.Members {
 		if m.Checksum != "" && !replies[i].Foreign {
@@ -230,7 +223,7 @@ func (v *Verification) markOtherBuilds(replies []wire.Reply) {
 
 // askChecksum returns a reply with a member's checksum, or without one if the member has passed the index. Hashing a large state
 // takes long, so the call has no timeout, and is only canceled if the member falls silent.
-func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.Request) (reply wire.Reply, err error) {
+func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req peerrpc.Request) (reply peerrpc.Reply, err error) {
 	if p.ID == vf.node.ID {
 		err = vf.replyWithChecksum(ctx, &req, &reply)
 		return reply, err
@@ -255,16 +248,14 @@ func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.R
 }
 
 // Checksum serves askChecksum.
-func (svc *service) Checksum(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Checksum(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.verifier.replyWithChecksum(ctx, req, reply) })
 }
 
 // replyWithChecksum fills in the reply to a call of Checksum.
-func (vf *verifier) replyWithChecksum(ctx context.Context, req *wire.Request, reply *wire.Reply) (err error) {
+func (vf *verifier) replyWithChecksum(ctx context.Context, req *peerrpc.Request, reply *peerrpc.Reply) (err error) {
 	reply.Marshaled = req.Marshaled
-	if m := vf.applier.typed; m != nil {
-		reply.TypeHash = m.StateTypeHash()
-	}
+	reply.TypeHash = vf.applier.machine.StateTypeHash()
 	reply.Foreign = !vf.builds.mayAct() // a switch may come before the index, or after it
 	reply.Data, err = vf.checksum(ctx, req)
 	reply.Foreign = reply.Foreign || !vf.builds.mayAct()
@@ -274,20 +265,14 @@ func (vf *verifier) replyWithChecksum(ctx context.Context, req *wire.Request, re
 // checksum returns the SHA-256 of this node's state at req.Index, or nothing if the node has passed that index. It captures
 // the state between two entries, and hashes it while later ones are applied. Checksums are comparable only between nodes of
 // the same release.
-func (vf *verifier) checksum(ctx context.Context, req *wire.Request) ([]byte, error) {
-	machine, ok := vf.applier.machine.(Deterministic)
-	if !ok || req.Version != vf.versions.releaseVersion() || req.Embedded != vf.versions.ownEmbeddedVersion() {
+func (vf *verifier) checksum(ctx context.Context, req *peerrpc.Request) ([]byte, error) {
+	t := &vf.applier.traits
+	if t.captureChecksum == nil || req.Version != vf.versions.releaseVersion() || req.Embedded != t.embeddedVersion {
 		return nil, errOtherRelease
 	}
 	ctx, cancel := vf.node.Gate.WhileOpen(ctx)
 	defer cancel()
-	scope := fingerprint.Scope{Marshaled: req.Marshaled, Flat: req.Flat}
-	take := machine.DeterministicSnapshot
-	if b := vf.applier.rebuilder; b != nil && req.Routine {
-		take = func() (Snapshot, error) { return b.checksum(ctx, scope), nil }
-	} else if m := vf.applier.typed; m != nil {
-		take = func() (Snapshot, error) { return m.checksum(scope), nil }
-	}
+	take := func() (Snapshot, error) { return t.captureChecksum(ctx, req) }
 	reachCtx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	var state Snapshot
@@ -323,14 +308,14 @@ func (vf *verifier) announce(ctx context.Context, v Verification, rebuilt bool) 
 		peer, _ := vf.liveness.Member(m.ID)
 		if m.ID != vf.node.ID && (m.Skipped == "" || (peer.Up && peer.PollIsFresh())) {
 			to := raftnode.Peer{ID: m.ID, Addr: vf.node.AddrOf(m.ID)}
-			wg.Go(func() { _, _ = vf.peers.Call(ctx, to, "Verified", wire.Request{Data: data, Routine: rebuilt}) })
+			wg.Go(func() { _, _ = vf.peers.Call(ctx, to, "Verified", peerrpc.Request{Data: data, Routine: rebuilt}) })
 		}
 	}
 	wg.Wait()
 }
 
 // Verified receives the result of another node's comparison.
-func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Verified(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(ctx context.Context) error {
 		var result Verification
 		if err := json.Unmarshal(req.Data, &result); err != nil {
@@ -341,14 +326,14 @@ func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
 	})
 }
 
-// verifyRegularly is a leader task that compares the states at intervals. A Replicated without Config.BackgroundSnapshots is
-// only compared while a difference is known or results have differed, because that holds up its commands.
+// verifyRegularly is a leader task that compares the states at intervals. With traits.hashesCopies but without
+// Config.BackgroundSnapshots, it only does so while a difference is known or results have differed, because that holds up commands.
 func (vf *verifier) verifyRegularly(ctx context.Context, _ uint64) error {
 	var lastEndedAt time.Time
 	var cost time.Duration
 	for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
 		routine := !vf.isDifferenceKnown() // only the live states can show that a difference is gone
-		if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
+		if routine && vf.applier.traits.hashesCopies && !vf.cfg.BackgroundSnapshots {
 			continue
 		}
 		interval := vf.cfg.VerifyInterval
@@ -372,20 +357,6 @@ func (vf *verifier) isDifferenceKnown() bool {
 		m, _ := vf.liveness.Member(string(srv.ID))
 		return m.Up && m.Eligibility != nil && m.Eligibility.KnowsDifference
 	})
-}
-
-// opaqueFields returns the stored fields of the state that are only compared with Config.VerifyMarshaled.
-func (vf *verifier) opaqueFields() (paths []string) {
-	if vf.applier.typed == nil {
-		return nil
-	}
-	program := vf.applier.typed.program
-	for path, t := range fingerprint.WalkTypes(program.State, program.KindArgs()) {
-		if fingerprint.IsOpaque(t) {
-			paths = append(paths, path)
-		}
-	}
-	return paths
 }
 
 // majority returns the checksum that more than half of the voters have, or "", and how many different checksums there are.
@@ -422,7 +393,7 @@ func (v *Verification) markDiffering() {
 }
 
 const (
-	// compareResultsInterval is how often a Replicated with new results compares them with those of the other members.
+	// compareResultsInterval is how often a node with new results compares them with those of the other members.
 	compareResultsInterval = time.Second
 	// mismatchWarnInterval is the minimum time between two warnings about the same member.
 	mismatchWarnInterval = time.Minute
@@ -438,7 +409,7 @@ type comparedResults struct {
 	warnedAt time.Time // when a mismatch was last logged
 }
 
-// compareResults compares checksums of the results of a Replicated with those of the other members that have the same
+// compareResults compares checksums of this node's results with those of the other members that have the same
 // Config.Version, until the node closes. comparesResultsWith says which builds take part. It makes no calls while
 // there are no new results.
 func (vf *verifier) compareResults() {
@@ -448,14 +419,14 @@ func (vf *verifier) compareResults() {
 		for _, srv := range vf.node.Servers() {
 			p := raftnode.PeerOf(srv)
 			m, _ := vf.liveness.Member(p.ID)
-			isReplicated := len(m.Hello.Features) > 0 // only a Replicated announces features
-			if p.ID == vf.node.ID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version || !vf.comparesResultsWith(&m) {
+			hasResults := len(m.Hello.Features) > 0 // only a machine with traits.results announces features
+			if p.ID == vf.node.ID || !m.Up || !hasResults || m.Hello.Version != vf.cfg.Version || !vf.comparesResultsWith(&m) {
 				continue
 			}
 			compared := cmp.Or(members[p.ID], &comparedResults{})
 			members[p.ID] = compared
 			compared.index = max(compared.index, vf.applier.resultsCountAfter())
-			if compared.index < vf.applier.typed.ResultLog().Last() {
+			if compared.index < vf.applier.traits.results.Last() {
 				wg.Go(func() { vf.compareResultsWith(ctx, p, compared) })
 			}
 		}
@@ -481,12 +452,12 @@ func (a *applier) resultsCountAfter() uint64 {
 func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, compared *comparedResults) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
-	reply, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: compared.index, Version: vf.cfg.Version})
+	reply, err := vf.peers.Call(ctx, p, "Results", peerrpc.Request{Index: compared.index, Version: vf.cfg.Version})
 	if err != nil {
 		return // the next round asks again
 	}
 	end := min(reply.Index, vf.applier.applied.get())
-	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(reply.Data), func(index uint64) bool { return index > end })
+	differ := slices.DeleteFunc(vf.applier.traits.results.Compare(reply.Data), func(index uint64) bool { return index > end })
 	if vf.applier.resultsCountAfter() > compared.index { // a switch has come during the call
 		return
 	}
@@ -507,13 +478,13 @@ func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, com
 
 // Results serves compareResultsWith. It returns the checksums of the results after req.Index, and an index up to which they
 // are complete.
-func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
+func (svc *service) Results(req *peerrpc.Request, reply *peerrpc.Reply) error {
 	return svc.run(req, reply, func(context.Context) error {
-		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version || !svc.store.builds.mayAct() {
+		if svc.store.applier.traits.results == nil || req.Version != svc.store.cfg.Version || !svc.store.builds.mayAct() {
 			return errOtherRelease
 		}
 		reply.Index = svc.store.applier.applied.get()
-		reply.Data = svc.store.applier.typed.ResultLog().Encode(max(req.Index, svc.store.applier.resultsCountAfter()))
+		reply.Data = svc.store.applier.traits.results.Encode(max(req.Index, svc.store.applier.resultsCountAfter()))
 		if !svc.store.builds.mayAct() { // a switch may come in between
 			reply.Data = nil
 			return errOtherRelease

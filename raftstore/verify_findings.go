@@ -11,7 +11,7 @@ import (
 )
 
 // findings is what a node knows from comparisons. A finding stands until its member agrees with a majority or leaves the
-// cluster, so skipping a member does not clear it. Findings are kept only in memory, but a Replicated leaves a mark while its own
+// cluster, so skipping a member does not clear it. Findings are kept only in memory, but logicGuard leaves a mark while its own
 // state differs, because its leader may make no regular comparisons.
 type findings struct {
 	mu       sync.Mutex              // guards the fields below, except self and metrics, and the writes to own
@@ -26,7 +26,7 @@ type findings struct {
 	metrics  *metrics
 }
 
-// verdict says that this node's state differs; see logicGuard.whyNoAnswers.
+// verdict says that this node's state differs; see machineHost.whyNoAnswers.
 type verdict struct {
 	reason    string
 	index     uint64   // raft's index at which it differed
@@ -215,4 +215,10 @@ func (f *findings) betterThan(id string) []string {
 		return nil
 	}
 	return f.agreeing
+}
+
+// isOutvoted reports whether this node's state is known to differ, unless that is because no majority agrees.
+func (f *findings) isOutvoted() bool {
+	own := f.own.Load()
+	return own != nil && (own.restarted || len(own.excusedBy) == 0)
 }

@@ -8,14 +8,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 func TestANodeGivesItsChecksumOnlyForTheStateThatWasAskedFor(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		at := g.node.Position()
-		for name, q := range map[string]wire.Request{
+		for name, q := range map[string]peerrpc.Request{
 			"":                         {Term: at.Term, Index: at.Index},
 			"an earlier index":         {Term: at.Term, Index: at.Index - 1},
 			"the log of a later term":  {Term: at.Term + 1, Index: at.Index},
@@ -28,18 +28,18 @@ func TestANodeGivesItsChecksumOnlyForTheStateThatWasAskedFor(t *testing.T) {
 	})
 }
 
-func hasChecksum(sum string) func(*wire.Request, *wire.Reply) {
-	return func(_ *wire.Request, r *wire.Reply) { r.Data = []byte(sum) }
+func hasChecksum(sum string) func(*peerrpc.Request, *peerrpc.Reply) {
+	return func(_ *peerrpc.Request, r *peerrpc.Reply) { r.Data = []byte(sum) }
 }
 
 func TestAComparisonIsRepeatedForAMemberThatIsAheadButNotForOneThatHangs(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.n2.play(script{calls: replies{"Checksum": func(*wire.Request, *wire.Reply) {
+		g.n2.play(script{calls: replies{"Checksum": func(*peerrpc.Request, *peerrpc.Reply) {
 			g.n2.play(script{calls: replies{"Checksum": hasChecksum("other")}})
 		}}})
 		g.n3.play(script{
 			hello: func(h *liveness.Hello) { h.ID = "" }, // so there is no further contact
-			calls: replies{"Checksum": func(*wire.Request, *wire.Reply) { g.hang() }},
+			calls: replies{"Checksum": func(*peerrpc.Request, *peerrpc.Reply) { g.hang() }},
 		})
 		g.n3.monitor.RenewHello()
 		v, err := g.Verify(g.within(liveness.SilenceTimeout + 2*liveness.EchoInterval))
@@ -96,7 +96,7 @@ func TestOnlyTheLeadersOwnChecksumDelaysTheNextComparison(t *testing.T) {
 		if leaderIsSlow {
 			g.machine.checksumTime.Store(int64(slow))
 		} else {
-			g.n2.play(script{calls: replies{"Checksum": func(_ *wire.Request, r *wire.Reply) {
+			g.n2.play(script{calls: replies{"Checksum": func(_ *peerrpc.Request, r *peerrpc.Reply) {
 				time.Sleep(slow)
 				r.Data = []byte("sum")
 			}}})
@@ -116,7 +116,7 @@ func TestOnlyAReplicatedOfTheSameVersionGivesItsResults(t *testing.T) {
 			g.awaitOffice()
 		}
 		for _, version := range []uint32{g.cfg.Version, g.cfg.Version + 1} {
-			_, err := g.n2.call("Results", wire.Request{Version: version})
+			_, err := g.n2.call("Results", peerrpc.Request{Version: version})
 			g.must((err == nil) == (replicated && version == g.cfg.Version), "for version %d: got the error %v", version, err)
 		}
 	})
@@ -125,6 +125,6 @@ func TestOnlyAReplicatedOfTheSameVersionGivesItsResults(t *testing.T) {
 func TestAMemberThatIsNotAdmittedCountsAsCatchingUp(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.n2.play(script{calls: replies{"Checksum": failsWith(errs.ErrNotAdmitted)}})
-		g.want("its checksum", errOnly(g.verifier.askChecksum(g.ctx(), raftnode.Peer{ID: "n2", Addr: "n2"}, wire.Request{})), errCatchingUp)
+		g.want("its checksum", errOnly(g.verifier.askChecksum(g.ctx(), raftnode.Peer{ID: "n2", Addr: "n2"}, peerrpc.Request{})), errCatchingUp)
 	})
 }

@@ -46,7 +46,7 @@ func (v *voterView) reachable() int {
 }
 
 // expectedVotes returns how many votes this node could expect, including its own, if the leader took no part in the next
-// election. The other members learn it as wire.Reply.Backers.
+// election. The other members learn it as peerrpc.Reply.Backers.
 func (v *voterView) expectedVotes() int {
 	leader := v.node.ReportedLeader().ID
 	connected := v.where(func(peer *liveness.Member) bool { return peer.FullyConnected() && peer.CouldVote() })

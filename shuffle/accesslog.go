@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 )
 
 // accessLog logs a sample of the RPCs and fully fetched streams. It also logs failures, with a rate limit so that
@@ -35,7 +35,7 @@ func newAccessLog(log *slog.Logger, every int) *accessLog {
 func (a *accessLog) sample() bool { return a.sampleEvery > 0 && a.seen.Add(1)%a.sampleEvery == 0 }
 
 // logRPC logs a handled RPC if it is sampled.
-func (a *accessLog) logRPC(c *conn, m wire.Message, took time.Duration, err error) {
+func (a *accessLog) logRPC(c *conn, m shufflewire.Message, took time.Duration, err error) {
 	if a.sample() {
 		a.log.Info("shuffle access", "request", m.Tag().String(), "remote", c.remote, "client", c.appID, "took", took, "ok", err == nil)
 	}

@@ -26,7 +26,7 @@ func (b *budget) inUse() int64 {
 // stallTimeout is how long a connection must have held memory without progress before it may be evicted.
 const stallTimeout = time.Second
 
-// memoryAccount is one connection's share of a budget. It implements wire.Budget.
+// memoryAccount is one connection's share of a budget. It implements shufflewire.Budget.
 type memoryAccount struct {
 	budget    *budget
 	closeConn func() // called on eviction, with budget.mu held, from another connection's goroutine

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 )
 

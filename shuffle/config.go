@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 )
@@ -33,7 +33,7 @@ type Config struct {
 	TLSRequired bool
 
 	// Auth requires a handshake on every connection; nil disables authentication.
-	Auth *auth.Config
+	Auth *AuthConfig
 	// AllowUnauthenticated lets a service without Auth serve anyone. Otherwise, it listens only on loopback, and a Unix user
 	// other than its own and root gets only the files of its own executors.
 	AllowUnauthenticated bool
@@ -54,12 +54,12 @@ type Config struct {
 	// AllowedDirs, if not empty, restricts executors' local dirs to these directories. [New] resolves their symbolic links.
 	AllowedDirs []string
 
-	// IndexCacheBytes limits the memory for shuffle index files.
+	// IndexCacheBytes limits the memory for shuffle index files. With zero, none is cached.
 	IndexCacheBytes int64
 	// OpenFiles limits the shuffle files kept open between requests.
 	OpenFiles int
 	// SendfileBytes is the minimum size for sending a block with sendfile(2). Smaller
-	// blocks are combined into one write, but never blocks above 64 KiB.
+	// blocks are combined into one write, but never blocks of 64 KiB or more. With zero, none is combined.
 	SendfileBytes int64
 
 	// MaxConnections limits the number of open connections. Further ones are refused.
@@ -72,8 +72,8 @@ type Config struct {
 	// MaxChunksInFlight limits the chunks being sent across all connections. A connection that would exceed it is
 	// closed (spark.shuffle.maxChunksBeingTransferred). Zero means no limit.
 	MaxChunksInFlight int64
-	// MemoryBytes limits the total memory of all connections. Half is for partly received large requests, and half
-	// for open streams.
+	// MemoryBytes limits the total memory of all connections. Half is for partly received large requests and for
+	// large responses, and half for open streams.
 	MemoryBytes int64
 	// RegistrationBytes limits the memory for registrations.
 	RegistrationBytes int64
@@ -91,6 +91,13 @@ type Config struct {
 	// Warnings describes the properties that [FromProperties] found suspicious but did not reject. [New] logs them.
 	Warnings []string
 }
+
+// AuthConfig determines which of Spark's handshakes a service accepts. [FromProperties] fills it in. Its field Secrets is a
+// [Secrets]; with only that set, the service accepts only SASL.
+type AuthConfig = auth.Config
+
+// Secrets is a func(appID string) (secret string, ok bool) that returns the shared secret of an application.
+type Secrets = auth.Secrets
 
 // DefaultConfig returns a configuration that listens on Spark's port on all addresses, keeps registrations in
 // memory and has no authentication, so [New] refuses it until you set Auth, Addr or AllowUnauthenticated. Settings that
@@ -135,7 +142,7 @@ func (c *Config) validate() error {
 	if c.TLSRequired && c.TLS == nil {
 		return fmt.Errorf("%w: TLSRequired is set, but TLS is nil", ErrConfig)
 	}
-	if host, _, err := net.SplitHostPort(c.Addr); (err != nil || !address.IsLoopback(host)) && c.Auth == nil && !c.AllowUnauthenticated {
+	if host, _, err := net.SplitHostPort(c.Addr); (err != nil || !netutil.IsLoopback(host)) && c.Auth == nil && !c.AllowUnauthenticated {
 		return fmt.Errorf("%w: other machines can reach %q, and anyone there could read shuffle files and have them deleted: set %s=true, "+
 			"or allow it explicitly (--allow-unauthenticated, or Config.AllowUnauthenticated)", ErrConfig, c.Addr, sparkconf.Authenticate.Name)
 	}

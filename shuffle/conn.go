@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // readBufferSize is the size of a connection's buffer for small frames. Larger requests take memory from the service's
@@ -22,14 +22,14 @@ const readBufferSize = 4 << 10
 // buffered until the goroutine next has to read from the network.
 //
 // Input passes through these layers: the socket, stallTolerantConn, TLS if the client uses it, connReader, and
-// wire.Reader. If authentication negotiates encryption, startSession adds a layer that decrypts.
+// shufflewire.Reader. If authentication negotiates encryption, startSession adds a layer that decrypts.
 type conn struct {
 	s                *Service
 	socket           net.Conn  // as it was accepted
 	nc               net.Conn  // the socket, or the TLS connection on top of it
 	source           io.Reader // what connReader reads: nc, preceded by any input that negotiateTLS has looked at
 	remote           string    // the peer's address, for logs
-	in               *wire.Reader
+	in               *shufflewire.Reader
 	out              *output
 	deadline         time.Time     // the current read deadline
 	stallsAtDeadline time.Duration // the clock's totalStalls when the deadline was set
@@ -72,7 +72,7 @@ func (s *Service) newConn(nc net.Conn) *conn {
 	}
 	c.frameMemory = memoryAccount{budget: &s.frameBudget, closeConn: drop}
 	c.streamMemory = memoryAccount{budget: &s.streamBudget, closeConn: drop}
-	c.in = wire.NewReader(bufio.NewReaderSize(connReader{c}, readBufferSize), s.cfg.MaxRequestBytes, &c.frameMemory)
+	c.in = shufflewire.NewReader(bufio.NewReaderSize(connReader{c}, readBufferSize), s.cfg.MaxRequestBytes, &c.frameMemory)
 	c.in.Started = func() { c.inFrame = true }
 	if s.cfg.Auth != nil {
 		c.handshake = auth.NewHandshake(s.cfg.Auth)
@@ -175,7 +175,7 @@ func (c *conn) close() {
 // handleReadError counts a failed read in the metrics and, if the request ID of a rejected frame is known, responds to
 // that request. It returns the error to log, which is nil if the peer has disconnected or was merely idle.
 func (c *conn) handleReadError(err error) error {
-	switch frameErr, ok := errors.AsType[*wire.FrameError](err); {
+	switch frameErr, ok := errors.AsType[*shufflewire.FrameError](err); {
 	case ok:
 		c.s.metrics.refused.WithLabelValues(refusalLabel(err)).Inc()
 		if frameErr.Known {
@@ -183,7 +183,7 @@ func (c *conn) handleReadError(err error) error {
 			c.linger()
 		}
 		return err
-	case errors.Is(err, wire.ErrMalformed):
+	case errors.Is(err, shufflewire.ErrMalformed):
 		c.s.metrics.refused.WithLabelValues("malformed").Inc()
 		return err
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -227,32 +227,32 @@ const (
 // refusalLabel returns the "reason" label under which the metric refused_total counts a rejected frame.
 func refusalLabel(err error) string {
 	switch {
-	case errors.Is(err, wire.ErrFrameTooLarge):
+	case errors.Is(err, shufflewire.ErrFrameTooLarge):
 		return "too_large"
-	case errors.Is(err, wire.ErrNoMemory):
+	case errors.Is(err, shufflewire.ErrNoMemory):
 		return "no_memory"
 	}
 	return "malformed"
 }
 
 // handleFrame processes one frame. An error ends the connection.
-func (c *conn) handleFrame(f wire.Frame) error {
+func (c *conn) handleFrame(f shufflewire.Frame) error {
 	if c.handshake != nil {
 		return c.authenticate(f)
 	}
 	switch f.Type {
-	case wire.ChunkFetchRequest, wire.StreamRequest:
+	case shufflewire.ChunkFetchRequest, shufflewire.StreamRequest:
 		return c.fetch(f)
-	case wire.RPCRequest:
+	case shufflewire.RPCRequest:
 		return c.handleRPC(f)
-	case wire.OneWayMessage:
+	case shufflewire.OneWayMessage:
 		return c.handleOneWay(f.Body)
-	case wire.MergedBlockMetaRequest:
+	case shufflewire.MergedBlockMetaRequest:
 		return c.sendFailure(f.RequestID, unsupportedError("Cannot handle shuffle block merge"))
-	case wire.UploadStream:
+	case shufflewire.UploadStream:
 		err := unsupportedError("Cannot handle shuffle block merge")
 		c.failAndFlush(f.RequestID, err)
 		return hangUpError{err} // the frame's raw bytes follow, but we do not read them
 	}
-	return hangUpError{fmt.Errorf("%w: %s is not a request", wire.ErrMalformed, f.Type)}
+	return hangUpError{fmt.Errorf("%w: %s is not a request", shufflewire.ErrMalformed, f.Type)}
 }

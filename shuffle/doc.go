@@ -4,19 +4,11 @@
 // the protocol of Spark's own service on Mesos, for clients from Spark 2.2 on.
 // It needs Linux.
 //
-// A [Service] listens ([New]), serves ([Service.Serve]) and stores
-// registrations in a small database, so a restart during a job costs its
-// clients only a retry. The parts:
+// A [Service] listens ([New]), serves ([Service.Serve]) and stores registrations in a small database, so a restart during
+// a job costs its clients only a retry.
 //
-//   - shuffle/wire: frames and messages, decoding and encoding
-//   - shuffle/auth: SASL and AuthEngine handshakes, and encryption
-//   - shuffle/blocks: files on disk: finding, caching, checking, deleting
-//   - shuffle/registry: executors, drivers, heartbeats, expiry
-//   - this package: connections, streams of blocks, cleaning, metrics
-//
-// Each connection has one goroutine, which handles one request at a time and
-// reads nothing while a response cannot be written. Small blocks are combined
-// into one write; large ones are sent with sendfile(2). A stream of blocks
-// belongs to the connection that opened it. Limits per connection, a budget for
-// all connections and deadlines bound what clients can make the service hold.
+// Each connection has one goroutine, which handles one request at a time and reads nothing while a response cannot be
+// written. Small blocks are combined into one write; large ones are sent with sendfile(2). A stream of blocks belongs to
+// the connection that opened it. Limits per connection, a budget for all connections and deadlines bound what clients can
+// make the service hold.
 package shuffle

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 )
 

@@ -18,9 +18,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 var faultSeeds = flag.Uint64("faults.seeds", 5, "number of campaigns of random faults")
@@ -167,7 +167,7 @@ func (h *faultyHost) dial() *blockClient {
 	return newBlockClient(ours, 4<<10, 1<<20)
 }
 
-func (h *faultyHost) call(m wire.Message) error {
+func (h *faultyHost) call(m shufflewire.Message) error {
 	c := h.dial()
 	defer c.Close()
 	_, err := c.RPC(m)
@@ -180,7 +180,7 @@ func (h *faultyHost) launch() *hostedApp {
 	a := &hostedApp{id: id, file: filepath.Join(dir, "shuffle_0_0_0.data")}
 	h.must(os.Mkdir(dir, 0o700))
 	h.must(os.WriteFile(a.file, nil, 0o600))
-	err := h.call(wire.RegisterExecutor{AppID: id, ExecID: "1", LocalDirs: []string{dir}, SubDirs: 64})
+	err := h.call(shufflewire.RegisterExecutor{AppID: id, ExecID: "1", LocalDirs: []string{dir}, SubDirs: 64})
 	if a.forgotten = err != nil; a.forgotten != h.full {
 		h.Fatalf("registering an executor = %v, want an error only if the disk is full (%t)", err, h.full)
 	}
@@ -192,10 +192,11 @@ func (h *faultyHost) launch() *hostedApp {
 func (h *faultyHost) beat(a *hostedApp) {
 	if a.driver == nil {
 		a.driver, a.restored = h.dial(), false
-		_, err := a.driver.RPC(wire.RegisterDriver{AppID: a.id, HeartbeatTimeoutMs: heartbeatTimeout.Milliseconds()})
+		_, err := a.driver.RPC(shufflewire.RegisterDriver{AppID: a.id, HeartbeatTimeoutMs: heartbeatTimeout.Milliseconds()})
 		h.must(err)
 	}
-	if a.driver.Send(wire.Frame{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: a.id})}) != nil {
+	if a.driver.Send(shufflewire.Frame{Type: shufflewire.OneWayMessage,
+		Body: shufflewire.AppendMessage(nil, shufflewire.Heartbeat{AppID: a.id})}) != nil {
 		a.driver = nil
 	}
 }
@@ -263,7 +264,7 @@ func (h *faultyHost) randomStep(random *rand.Rand) {
 		h.crash(func() { h.damage(random) })
 		for _, a := range h.apps {
 			a.silent = 0 // the request counts as activity
-			a.forgotten = h.call(wire.GetLocalDirs{AppID: a.id, ExecIDs: []string{"1"}}) != nil
+			a.forgotten = h.call(shufflewire.GetLocalDirs{AppID: a.id, ExecIDs: []string{"1"}}) != nil
 		}
 	}
 }
@@ -398,6 +399,6 @@ func TestDamageToAnOpenFileOnAFullDiskLosesNothing(t *testing.T) {
 		h.fillDisk(false)
 		h.run(time.Minute)
 		h.crash(func() {})
-		h.must(h.call(wire.GetLocalDirs{AppID: "app1", ExecIDs: []string{"1"}}))
+		h.must(h.call(shufflewire.GetLocalDirs{AppID: "app1", ExecIDs: []string{"1"}}))
 	})
 }

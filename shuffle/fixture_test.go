@@ -19,11 +19,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // childEnv makes the test binary run a service instead of tests, so that tests can
@@ -135,7 +135,7 @@ func newExecutor(t testing.TB, app, id string) *executor {
 
 func (e *executor) register(c *blockClient) {
 	e.t.Helper()
-	_, err := c.RPC(wire.RegisterExecutor{AppID: e.app, ExecID: e.id, LocalDirs: e.loc.Dirs, SubDirs: 64,
+	_, err := c.RPC(shufflewire.RegisterExecutor{AppID: e.app, ExecID: e.id, LocalDirs: e.loc.Dirs, SubDirs: 64,
 		ShuffleManager: "org.apache.spark.shuffle.sort.SortShuffleManager"})
 	if err != nil {
 		e.t.Fatal(err)
@@ -207,12 +207,12 @@ func dialBlockClient(addr string, handshake *auth.Client) (*blockClient, error) 
 }
 
 // Open sends m, an OpenBlocks or FetchShuffleBlocks message, and returns the handle of the new stream.
-func (c *blockClient) Open(m wire.Message) (wire.StreamHandle, error) {
+func (c *blockClient) Open(m shufflewire.Message) (shufflewire.StreamHandle, error) {
 	response, err := c.RPC(m)
 	if err != nil {
-		return wire.StreamHandle{}, err
+		return shufflewire.StreamHandle{}, err
 	}
-	h, ok := response.(wire.StreamHandle)
+	h, ok := response.(shufflewire.StreamHandle)
 	if !ok {
 		return h, fmt.Errorf("%T instead of a stream handle", response)
 	}
@@ -221,7 +221,7 @@ func (c *blockClient) Open(m wire.Message) (wire.StreamHandle, error) {
 
 // Chunk fetches one chunk of a stream.
 func (c *blockClient) Chunk(stream int64, index int32) ([]byte, error) {
-	if err := c.Send(wire.Frame{Type: wire.ChunkFetchRequest, StreamID: stream, ChunkIndex: index}); err != nil {
+	if err := c.Send(shufflewire.Frame{Type: shufflewire.ChunkFetchRequest, StreamID: stream, ChunkIndex: index}); err != nil {
 		return nil, err
 	}
 	return c.ChunkReply(stream, index)
@@ -235,7 +235,7 @@ func (c *blockClient) ChunkReply(stream int64, index int32) ([]byte, error) {
 		return nil, err
 	case f.StreamID != stream || f.ChunkIndex != index:
 		return nil, fmt.Errorf("%s for chunk %d of %d, not %d of %d", f.Type, f.ChunkIndex, f.StreamID, index, stream)
-	case f.Type == wire.ChunkFetchFailure:
+	case f.Type == shufflewire.ChunkFetchFailure:
 		return nil, &peer.Failure{Text: f.Error}
 	}
 	return bytes.Clone(f.Body), nil
@@ -245,16 +245,16 @@ func (c *blockClient) ChunkReply(stream int64, index int32) ([]byte, error) {
 // to disk.
 func (c *blockClient) Stream(stream int64, index int32) ([]byte, error) {
 	name := fmt.Sprintf("%d_%d", stream, index)
-	if err := c.Send(wire.Frame{Type: wire.StreamRequest, Stream: name}); err != nil {
+	if err := c.Send(shufflewire.Frame{Type: shufflewire.StreamRequest, Stream: name}); err != nil {
 		return nil, err
 	}
 	f, err := c.Next()
 	switch {
 	case err != nil:
 		return nil, err
-	case f.Type == wire.StreamFailure:
+	case f.Type == shufflewire.StreamFailure:
 		return nil, &peer.Failure{Text: f.Error}
-	case f.Type != wire.StreamResponse || f.Stream != name:
+	case f.Type != shufflewire.StreamResponse || f.Stream != name:
 		return nil, fmt.Errorf("%s for %q instead of stream %q", f.Type, f.Stream, name)
 	}
 	p := make([]byte, f.ByteCount)

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // This file has the start of a connection that must authenticate. Package auth implements the handshakes; the code here
@@ -23,8 +22,8 @@ const maxHandshakeFrame = 32 << 10
 
 // authenticate passes a frame to the handshake, and sends the reply. Until the handshake succeeds, any frame other than
 // an RPC ends the connection. So does a fatal handshake error, or maxHandshakes failures.
-func (c *conn) authenticate(f wire.Frame) error {
-	if f.Type != wire.RPCRequest {
+func (c *conn) authenticate(f shufflewire.Frame) error {
+	if f.Type != shufflewire.RPCRequest {
 		c.s.metrics.auth.WithLabelValues("none", "refused").Inc()
 		return hangUpError{fmt.Errorf("%s before authentication", f.Type)}
 	}
@@ -38,7 +37,7 @@ func (c *conn) authenticate(f wire.Frame) error {
 		}
 		return writeErr
 	}
-	if err := c.out.writeFrame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: reply}); err != nil {
+	if err := c.out.writeFrame(shufflewire.Frame{Type: shufflewire.RPCResponse, RequestID: f.RequestID, Body: reply}); err != nil {
 		return err
 	}
 	if session := c.handshake.Session(); session != nil {
@@ -61,7 +60,7 @@ func (c *conn) startSession(session *auth.Session) error {
 	if err := c.out.flush(); err != nil { // the handshake's last response is not encrypted
 		return err
 	}
-	if tlsConn, ok := c.nc.(*rpctls.Conn); ok {
+	if tlsConn, ok := c.nc.(*auth.TLSConn); ok {
 		tlsConn.Encrypt(session.Channel)
 		return nil
 	}

@@ -15,23 +15,22 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 func rpcHead(length int64) []byte {
 	p := binary.BigEndian.AppendUint64(nil, uint64(length))
-	p = append(p, byte(wire.RPCRequest))
+	p = append(p, byte(shufflewire.RPCRequest))
 	return binary.BigEndian.AppendUint64(p, 42)
 }
 
 func TestOpenStreamsAreBounded(t *testing.T) {
 	s := start(t, func(c *shuffle.Config) { c.MaxOpenChunks = 1000; c.MemoryBytes = 128 << 10 })
 	c := dial(t, s, nil)
-	open := wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{make([]int32, 400)}, false)
+	open := shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{make([]int32, 400)}, false)
 	for range 2 {
 		if _, err := c.Open(open); err != nil {
 			t.Fatal(err)
@@ -39,7 +38,7 @@ func TestOpenStreamsAreBounded(t *testing.T) {
 	}
 	_, err := c.Open(open)
 	wantFailure(t, err, "maxOpenChunks")
-	wait.Until(t, "all connections together hit the budget", func() bool {
+	testutil.WaitUntil(t, "all connections together hit the budget", func() bool {
 		_, err := dial(t, s, nil).Open(open)
 		if err == nil {
 			return false
@@ -48,7 +47,7 @@ func TestOpenStreamsAreBounded(t *testing.T) {
 		return true
 	})
 	c.Close()
-	wait.Until(t, "a closed connection releases its share", func() bool {
+	testutil.WaitUntil(t, "a closed connection releases its share", func() bool {
 		_, err := dial(t, s, nil).Open(open)
 		return err == nil
 	})
@@ -76,11 +75,11 @@ func TestHalfOpenAndSlowPeersAreDropped(t *testing.T) {
 			}
 		},
 		"reads nothing of its response": func(t *testing.T, c *blockClient) {
-			h, err := c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false))
+			h, err := c.Open(shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false))
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.Send(wire.Frame{Type: wire.ChunkFetchRequest, StreamID: h.StreamID})
+			c.Send(shufflewire.Frame{Type: shufflewire.ChunkFetchRequest, StreamID: h.StreamID})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -120,15 +119,15 @@ func TestBlocksInFlightAreBounded(t *testing.T) {
 	stuck, other := dial(t, s, nil), dial(t, s, nil)
 	e.register(stuck)
 	e.output(0, 0, 64<<20)
-	fetch := wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)
+	fetch := shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)
 	for i, c := range []*blockClient{stuck, other} {
 		h, err := c.Open(fetch)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Send(wire.Frame{Type: wire.ChunkFetchRequest, StreamID: h.StreamID})
+		c.Send(shufflewire.Frame{Type: shufflewire.ChunkFetchRequest, StreamID: h.StreamID})
 		if i == 0 {
-			wait.Until(t, "the first block is being sent", func() bool { return metric(s, "ha_dispatcher_shuffle_chunks_in_flight") == "1" })
+			testutil.WaitUntil(t, "the first block is being sent", func() bool { return metric(s, "ha_dispatcher_shuffle_chunks_in_flight") == "1" })
 		}
 	}
 	if _, err := other.Next(); err != io.EOF {
@@ -146,8 +145,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 	e.register(first)
 	first.Close()
-	wait.Until(t, "there is room again", func() bool {
-		_, err := dial(t, s, nil).RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
+	testutil.WaitUntil(t, "there is room again", func() bool {
+		_, err := dial(t, s, nil).RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
 		return err == nil
 	})
 }
@@ -155,18 +154,19 @@ func TestConnectionsAreBounded(t *testing.T) {
 // Clients that send a part of a large request and stop occupy all memory for such
 // requests. They lose their connections as soon as somebody else needs it.
 func TestHalfSentRequestsLockNobodyOut(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	s := start(t, func(c *shuffle.Config) { c.MemoryBytes = 1 << 20 })
 	for range 40 {
 		c := dial(t, s, nil)
 		c.Write(rpcHead(1 << 20))
 		c.Write(make([]byte, 10<<10))
 	}
-	wait.Until(t, "the memory to be in use", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "524288" })
+	testutil.WaitUntil(t, "the memory to be in use",
+		func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "524288" })
 	e := newExecutor(t, "app", "1")
 	e.register(dial(t, s, nil))
-	large := wire.RemoveBlocks{AppID: "app", ExecID: "1", BlockIDs: slices.Repeat([]string{"rdd_1_1"}, 20_000)}
-	wait.Until(t, "a large request to be served", func() bool {
+	large := shufflewire.RemoveBlocks{AppID: "app", ExecID: "1", BlockIDs: slices.Repeat([]string{"rdd_1_1"}, 20_000)}
+	testutil.WaitUntil(t, "a large request to be served", func() bool {
 		_, err := dial(t, s, nil).RPC(large)
 		return err == nil
 	})
@@ -177,16 +177,16 @@ func TestOneRequestCannotAskForEverything(t *testing.T) {
 	e := newExecutor(t, "app", "1")
 	c := dial(t, s, nil)
 	e.register(c)
-	_, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 10_001)})
+	_, err := c.RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 10_001)})
 	wantFailure(t, err, "at most 10000 executors")
-	if _, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 10_000)}); err != nil {
+	if _, err := c.RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 10_000)}); err != nil {
 		t.Error(err)
 	}
-	wait.Until(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
+	testutil.WaitUntil(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
 	c.Write(rpcHead(17 << 20))
 	f, err := c.Next()
 	assert.ErrorIs(t, "reading the answer to a huge request", err, nil)
-	assert.Equal(t, "the type of the answer to a huge request", f.Type, wire.RPCFailure)
+	assert.Equal(t, "the type of the answer to a huge request", f.Type, shufflewire.RPCFailure)
 	assert.Equal(t, "the request ID in the answer to a huge request", f.RequestID, 42)
 	assert.Contains(t, f.Error, "Too large frame")
 	if _, err := c.Next(); err != io.EOF {
@@ -198,28 +198,31 @@ func TestOneWayMessagesReleaseTheirMemory(t *testing.T) {
 	s := start(t, nil)
 	c := dial(t, s, nil)
 	newExecutor(t, "app", "1").register(c)
-	large := wire.AppendMessage(nil, wire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 10_000)})
+	large := shufflewire.AppendMessage(nil, shufflewire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 10_000)})
 	for range 3 {
-		if err := c.Send(wire.Frame{Type: wire.OneWayMessage, Body: large}); err != nil {
+		if err := c.Send(shufflewire.Frame{Type: shufflewire.OneWayMessage, Body: large}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// Messages are handled in order, so this response shows that the others are done.
-	if _, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}}); err != nil {
+	if _, err := c.RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}}); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
+	testutil.WaitUntil(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
 }
 
 // FuzzConnection sends a service arbitrary input from a hostile client. The
 // service must neither crash nor hang, and the connection must end when the
 // input does.
 func FuzzConnection(f *testing.F) {
-	f.Add(wire.AppendFrame(nil, wire.Frame{Type: wire.RPCRequest, Body: wire.AppendMessage(nil, wire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: wire.NewStringList("shuffle_0_0_0")})}))
-	f.Add(wire.AppendFrame(nil, wire.Frame{Type: wire.RPCRequest, Body: wire.AppendMessage(nil, wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 1}}, true))}))
-	f.Add(wire.AppendFrame(nil, wire.Frame{Type: wire.ChunkFetchRequest, StreamID: 1}))
-	f.Add(wire.AppendFrame(nil, wire.Frame{Type: wire.StreamRequest, Stream: "1_0"}))
-	f.Add(wire.AppendFrame(nil, wire.Frame{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: "app"})}))
+	f.Add(shufflewire.AppendFrame(nil, shufflewire.Frame{Type: shufflewire.RPCRequest, Body: shufflewire.AppendMessage(nil,
+		shufflewire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: shufflewire.NewStringList("shuffle_0_0_0")})}))
+	f.Add(shufflewire.AppendFrame(nil, shufflewire.Frame{Type: shufflewire.RPCRequest,
+		Body: shufflewire.AppendMessage(nil, shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 1}}, true))}))
+	f.Add(shufflewire.AppendFrame(nil, shufflewire.Frame{Type: shufflewire.ChunkFetchRequest, StreamID: 1}))
+	f.Add(shufflewire.AppendFrame(nil, shufflewire.Frame{Type: shufflewire.StreamRequest, Stream: "1_0"}))
+	f.Add(shufflewire.AppendFrame(nil,
+		shufflewire.Frame{Type: shufflewire.OneWayMessage, Body: shufflewire.AppendMessage(nil, shufflewire.Heartbeat{AppID: "app"})}))
 	f.Add(rpcHead(1 << 40))
 	s := start(f, func(c *shuffle.Config) { c.MaxRequestBytes = 64 << 10 })
 	setup := dial(f, s, nil)
@@ -244,6 +247,6 @@ func FuzzConnection(f *testing.F) {
 func TestAResponseWithLocalDirsIsBounded(t *testing.T) {
 	c := dial(t, start(t, func(c *shuffle.Config) { c.MaxRequestBytes = 4096 }), nil)
 	newExecutor(t, "app", "1").register(c)
-	_, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 100)})
+	_, err := c.RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 100)})
 	assert.ErrorContains(t, err, "would exceed 4096 bytes")
 }

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 )
 
 const (
@@ -35,7 +35,7 @@ var writeBuffers = sync.Pool{New: func() any { return new([writeBufferSize]byte)
 type output struct {
 	nc          net.Conn
 	raw         syscall.RawConn        // nil unless nc is a plain TCP connection
-	channel     auth.Channel           // encrypts the output; nil if there is no encryption, or if rpctls.Conn applies it
+	channel     auth.Channel           // encrypts the output; nil if there is no encryption, or if auth.TLSConn applies it
 	timeout     time.Duration          // for each write
 	sendfileMin int64                  // size of the smallest block to send with sendfile(2)
 	deadline    time.Time              // the current write deadline
@@ -61,9 +61,9 @@ func (o *output) ensureBuffer() {
 }
 
 // writeFrame queues a frame that is not followed by raw bytes, and flushes if the buffer is full.
-func (o *output) writeFrame(f wire.Frame) error {
+func (o *output) writeFrame(f shufflewire.Frame) error {
 	o.ensureBuffer()
-	o.buf = wire.AppendFrame(o.buf, f)
+	o.buf = shufflewire.AppendFrame(o.buf, f)
 	if len(o.buf) >= writeBufferSize {
 		return o.flush()
 	}
@@ -78,7 +78,8 @@ type blockReadError struct{ error }
 // After a blockReadError, the connection is still usable. After any other error, the peer may have received part of a
 // frame, so the connection must be closed.
 func (o *output) writeBlock(header []byte, b blocks.Block) error {
-	if o.channel == nil && o.raw != nil && b.Len >= o.sendfileMin {
+	// An empty block is never large: the kernel would hold its header back, waiting for data that does not follow.
+	if o.channel == nil && o.raw != nil && b.Len > 0 && b.Len >= o.sendfileMin {
 		return o.sendLargeBlock(header, b)
 	}
 	o.ensureBuffer()

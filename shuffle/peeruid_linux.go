@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // errConnectionEnded means that the peer's user can no longer be found.
@@ -28,10 +28,10 @@ func peerUID(nc net.Conn) (int, error) {
 	if remoteErr != nil || !isSocket {
 		return -1, nil
 	}
-	uid, err := peeruser.Of(nc)
-	switch notFound := errors.Is(err, peeruser.ErrNotFound); {
+	uid, err := netutil.PeerUser(nc)
+	switch notFound := errors.Is(err, netutil.ErrNoPeerUser); {
 	// Our end of a closed connection stays established while the peer's FIN waits behind unread data.
-	case errors.Is(err, peeruser.ErrClosed), infoIfEstablished(socket) == nil:
+	case errors.Is(err, netutil.ErrPeerClosed), infoIfEstablished(socket) == nil:
 		return -1, errConnectionEnded
 	// Mesos's port mapping isolator gives other namespaces this host's address. But a local peer whose reset has not reached us looks
 	// the same, so the peer must show that it is still there.

@@ -18,14 +18,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 )
 
 const connectionEnded = "the connection ended"
@@ -80,7 +78,7 @@ func families() []string {
 // awaitEnd waits until the end of the connection has reached the server, without reading from it.
 func awaitEnd(t *testing.T, server *net.TCPConn) {
 	t.Helper()
-	wait.Until(t, "the end to arrive", func() (arrived bool) {
+	testutil.WaitUntil(t, "the end to arrive", func() (arrived bool) {
 		assert.NoError(t, assert.Must(server.SyscallConn()).Control(func(fd uintptr) {
 			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
 			arrived = n > 0
@@ -99,18 +97,18 @@ func TestTheUserOfALocalPeerIsIdentified(t *testing.T) {
 func TestARegistrationIsRefusedIfItsConnectionHasEnded(t *testing.T) {
 	for _, family := range families() {
 		for ending, end := range endings {
-			for _, frame := range []wire.Frame{{Type: wire.RPCRequest}, {Type: wire.OneWayMessage}} {
+			for _, frame := range []shufflewire.Frame{{Type: shufflewire.RPCRequest}, {Type: shufflewire.OneWayMessage}} {
 				t.Run(family+"/"+ending+"/"+frame.Type.String(), func(t *testing.T) {
-					log := new(logbuffer.Buffer)
+					log := new(testutil.LogBuffer)
 					s := start(t, func(c *shuffle.Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)) })
 					client, server := connected(t, family)
 					dirs := newExecutor(t, "app", "1").loc.Dirs
-					frame.Body = wire.AppendMessage(nil, wire.RegisterExecutor{AppID: "app", ExecID: "1", LocalDirs: dirs, SubDirs: 64})
-					assert.Must(client.Write(wire.AppendFrame(nil, frame)))
+					frame.Body = shufflewire.AppendMessage(nil, shufflewire.RegisterExecutor{AppID: "app", ExecID: "1", LocalDirs: dirs, SubDirs: 64})
+					assert.Must(client.Write(shufflewire.AppendFrame(nil, frame)))
 					end(client)
 					awaitEnd(t, server)
 					shuffle.ServeConn(s, server)
-					_, err := dial(t, s, nil).RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
+					_, err := dial(t, s, nil).RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
 					assert.ErrorContains(t, err, "not registered")
 					assert.Contains(t, log.String(), connectionEnded)
 				})
@@ -142,10 +140,10 @@ func TestTLSDoesNotHideTheEndOfAConnection(t *testing.T) {
 	roots := inKeyDir(t)
 	s, _ := startWithSettings(t, withPEM)
 	socket := &heldBack{TCPConn: dial(t, s, nil).Conn.(*net.TCPConn)}
-	c := newBlockClient(rpctls.Client(socket, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
+	c := newBlockClient(auth.TLSClient(socket, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
 	newExecutor(t, "app", "1").register(c)
 	socket.hold = true
-	_, err := c.RPC(wire.RegisterExecutor{AppID: "app", ExecID: "2", LocalDirs: newExecutor(t, "app", "2").loc.Dirs, SubDirs: 64})
+	_, err := c.RPC(shufflewire.RegisterExecutor{AppID: "app", ExecID: "2", LocalDirs: newExecutor(t, "app", "2").loc.Dirs, SubDirs: 64})
 	assert.ErrorContains(t, err, connectionEnded)
 }
 
@@ -189,7 +187,7 @@ type unlisted struct{ *net.TCPConn }
 func (unlisted) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
 
 func TestAnUnlistedPeerOnThisHostIsExemptOnlyIfItAnswers(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	client, server := connected(t, "IPv4")
 	assert.Equal(t, "the user", assert.Must(shuffle.PeerUID(unlisted{server})), -1)
@@ -226,7 +224,7 @@ func TestRealOtherUnixUsersGetOnlyTheirOwnExecutorsFiles(t *testing.T) {
 	requireRoot(t)
 	const owner, other = 23456, 12345
 	for _, open := range []bool{false, true} {
-		log := new(logbuffer.Buffer)
+		log := new(testutil.LogBuffer)
 		s := start(t, func(c *shuffle.Config) { c.AllowUnauthenticated, c.Log = open, slog.New(slog.NewTextHandler(log, nil)) })
 		as := func(uid int) *blockClient { return dialAs(t, s, uid) }
 		e := newExecutor(t, "app", "1")
@@ -234,7 +232,7 @@ func TestRealOtherUnixUsersGetOnlyTheirOwnExecutorsFiles(t *testing.T) {
 		for _, dir := range e.loc.Dirs {
 			assert.NoError(t, os.Chown(dir, owner, owner))
 		}
-		blocks := wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)
+		blocks := shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)
 		early := as(other)
 		earlyStream := assert.Must(early.Open(blocks))
 		e.register(as(owner))
@@ -244,18 +242,18 @@ func TestRealOtherUnixUsersGetOnlyTheirOwnExecutorsFiles(t *testing.T) {
 			c := as(uid)
 			_, err := c.Chunk(assert.Must(c.Open(blocks)).StreamID, 0)
 			assert.Equal(t, fmt.Sprint("whether the user ", uid, " reads: ", err), err == nil, served)
-			_, err = c.RPC(wire.RemoveBlocks{AppID: "app", ExecID: "1", BlockIDs: []string{"rdd_1_1"}})
+			_, err = c.RPC(shufflewire.RemoveBlocks{AppID: "app", ExecID: "1", BlockIDs: []string{"rdd_1_1"}})
 			assert.Equal(t, fmt.Sprint("whether the user ", uid, " deletes: ", err), err == nil, served)
 		}
 		intruder := newExecutor(t, "app", "1")
 		assert.NoError(t, os.Chown(intruder.loc.Dirs[0], other, other))
-		_, err = as(other).RPC(wire.RegisterExecutor{
+		_, err = as(other).RPC(shufflewire.RegisterExecutor{
 			AppID: "app", ExecID: "1", LocalDirs: intruder.loc.Dirs[:1], SubDirs: 64,
 			ShuffleManager: "org.apache.spark.shuffle.sort.SortShuffleManager",
 		})
 		assert.Equal(t, fmt.Sprint("whether another user replaces the executor: ", err), err == nil, open)
 
-		assert.Must(as(other).RPC(wire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 60_000}))
+		assert.Must(as(other).RPC(shufflewire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 60_000}))
 		assert.Equal(t, "whether another user can set a short timeout", log.Contains("heartbeat_timeout_ms=60000 "), open)
 	}
 }
@@ -266,16 +264,16 @@ func TestRealOtherUnixUsersCannotStartATimeoutAfterARestart(t *testing.T) {
 	t.Run("before the restart", func(t *testing.T) {
 		c := dial(t, start(t, func(c *shuffle.Config) { c.DataDir = dataDir }), nil)
 		e.register(c)
-		assert.Must(c.RPC(wire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 120_000}))
+		assert.Must(c.RPC(shufflewire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 120_000}))
 	})
 	var passed atomic.Int64
 	s := start(t, func(c *shuffle.Config) {
 		c.DataDir, c.Now = dataDir, func() time.Time { return time.Unix(0, passed.Load()) }
 	})
 	other := dialAs(t, s, 12345)
-	assert.Must(other.RPC(wire.RegisterDriver{AppID: "own", HeartbeatTimeoutMs: 120_000}))
-	assert.Must(other.RPC(wire.Heartbeat{AppID: "own"}))
-	_, err := other.RPC(wire.Heartbeat{AppID: "app"})
+	assert.Must(other.RPC(shufflewire.RegisterDriver{AppID: "own", HeartbeatTimeoutMs: 120_000}))
+	assert.Must(other.RPC(shufflewire.Heartbeat{AppID: "own"}))
+	_, err := other.RPC(shufflewire.Heartbeat{AppID: "app"})
 	passed.Add(int64(time.Hour))
 	assert.Elements(t, "the applications whose files are deleted", shuffle.Expired(s), nil)
 	assert.ErrorContains(t, err, "unknown app")
@@ -288,7 +286,7 @@ func TestAPeerFromElsewhereRegistersOnlyIfAnyoneMay(t *testing.T) {
 		var serving sync.WaitGroup
 		serving.Go(func() { shuffle.ServeConn(s, foreign{server}) })
 		c := newBlockClient(client, 4096, 1<<30)
-		_, err := c.RPC(wire.RegisterExecutor{AppID: "app", ExecID: "1", LocalDirs: newExecutor(t, "app", "1").loc.Dirs, SubDirs: 64})
+		_, err := c.RPC(shufflewire.RegisterExecutor{AppID: "app", ExecID: "1", LocalDirs: newExecutor(t, "app", "1").loc.Dirs, SubDirs: 64})
 		c.Close()
 		serving.Wait()
 		assert.Equal(t, fmt.Sprint("whether the registration is accepted: ", err), err == nil, open)
@@ -310,7 +308,7 @@ func TestRealOtherUnixUsersGetNoFilesOfADiskThatIsMountedAfterARestart(t *testin
 	}
 	for uid, served := range map[int]bool{0: true, 12345: false} {
 		c := dialAs(t, s, uid)
-		stream := assert.Must(c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)))
+		stream := assert.Must(c.Open(shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)))
 		_, err := c.Chunk(stream.StreamID, 0)
 		assert.Equal(t, fmt.Sprint("whether the user ", uid, " reads: ", err), err == nil, served)
 	}

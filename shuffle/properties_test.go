@@ -4,15 +4,17 @@ package shuffle_test
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 func TestValuesThatSparkTakesWork(t *testing.T) {
@@ -52,7 +54,7 @@ func TestAllowedDirsMayBeSymbolicLinks(t *testing.T) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.RPC(wire.RegisterExecutor{AppID: "app", ExecID: name, LocalDirs: []string{dir}, SubDirs: 1}); (err == nil) != want {
+		if _, err := c.RPC(shufflewire.RegisterExecutor{AppID: "app", ExecID: name, LocalDirs: []string{dir}, SubDirs: 1}); (err == nil) != want {
 			t.Errorf("registering %s: got %v, want success to be %v", name, err, want)
 		}
 	}
@@ -94,4 +96,46 @@ func TestSecretsComeFromTheirFiles(t *testing.T) {
 	assert.Equal(t, "after a change of the same size", secretOf("app"), "two")
 	cfg = assert.Must(shuffle.FromProperties(settings(pairs + " spark.authenticate.secret=direct")))
 	assert.Equal(t, "the secret that takes precedence", secretOf("other"), "direct")
+}
+
+func TestAnUnusableSecretsFileIsLoggedOnceEachTime(t *testing.T) {
+	t.Setenv("_SPARK_AUTH_SECRET", "")
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	path := t.TempDir() + "/apps"
+	assert.NoError(t, os.WriteFile(path, []byte("app one\n"), 0o600))
+	cfg := assert.Must(shuffle.FromProperties(settings("spark.authenticate=true spark.shuffle.service.secretsFile=" + path)))
+	for _, step := range []struct {
+		content, secret string
+		errors          int
+	}{{"hunter2\n", "one", 1}, {"hunter2\n", "one", 1}, {"app two\n", "two", 1}, {"hunter2\n", "two", 2}} {
+		assert.NoError(t, os.WriteFile(path, []byte(step.content), 0o600))
+		secret, _ := cfg.Auth.Secrets("app")
+		assert.Equal(t, "the secret", secret, step.secret)
+		assert.Equal(t, "the errors in the log", strings.Count(log.String(), "earlier secrets stay valid"), step.errors)
+	}
+	assert.NotContains(t, log.String(), "hunter2")
+}
+
+func TestRestoredSecretsFileIsReadAgain(t *testing.T) {
+	t.Setenv("_SPARK_AUTH_SECRET", "")
+	path, old := t.TempDir()+"/apps", time.Now().Add(-time.Hour)
+	assert.NoError(t, errors.Join(os.WriteFile(path, []byte("app one\n"), 0o600), os.Chtimes(path, old, old)))
+	cfg := assert.Must(shuffle.FromProperties(settings("spark.authenticate=true spark.shuffle.service.secretsFile=" + path)))
+
+	recent := time.Now().Add(time.Hour) // stays too recent to be trusted, however slow the machine is
+	assert.NoError(t, os.Rename(path, path+".old"))
+	assert.NoError(t, errors.Join(os.WriteFile(path, []byte("app two\n"), 0o600), os.Chtimes(path, recent, recent)))
+	secret, _ := cfg.Auth.Secrets("app")
+	assert.Equal(t, "the secret in the new file", secret, "two")
+
+	assert.NoError(t, os.Rename(path+".old", path))
+	secret, _ = cfg.Auth.Secrets("app")
+	assert.Equal(t, "the secret after the old file was moved back", secret, "one")
+
+	assert.NoError(t, errors.Join(os.WriteFile(path+".new", []byte("app six\n"), 0o600), os.Chtimes(path+".new", old, old)))
+	assert.NoError(t, os.Rename(path+".new", path))
+	secret, _ = cfg.Auth.Secrets("app")
+	assert.Equal(t, "the secret in another file of the same size and time", secret, "six")
 }

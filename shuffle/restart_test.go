@@ -19,12 +19,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // metric reads one value of /metrics.
@@ -90,13 +90,13 @@ func (c *child) kill() {
 
 func TestBlocksAreServedAgainAfterAKillInMidStream(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	service := startChild(t, dir, port.Addr(t), nil)
+	service := startChild(t, dir, netutil.ReserveAddr(t), nil)
 	c := dialAddr(t, service.addr, nil)
 	e := newExecutor(t, "app", "1")
 	e.register(c)
-	c.RPC(wire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 600_000})
+	c.RPC(shufflewire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 600_000})
 	parts := e.output(0, 0, 1000, 2000, 3<<20)
-	fetch := wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 1, 2}}, false)
+	fetch := shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 1, 2}}, false)
 	h, err := c.Open(fetch)
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestBlocksAreServedAgainAfterAKillInMidStream(t *testing.T) {
 	}
 	// The driver is still known: its heartbeat is accepted on the new
 	// connection.
-	if _, err := c.RPC(wire.Heartbeat{AppID: "app"}); err != nil {
+	if _, err := c.RPC(shufflewire.Heartbeat{AppID: "app"}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -139,7 +139,7 @@ func TestTheRegistrarLearnsThatItsApplicationIsUnknown(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- r.Register(ctx, s.Addr().String(), "app", time.Hour, time.Millisecond) }()
-	wait.Until(t, "Register returns", func() bool { return s.RemoveApplication("app", false) == nil && len(ended) > 0 })
+	testutil.WaitUntil(t, "Register returns", func() bool { return s.RemoveApplication("app", false) == nil && len(ended) > 0 })
 	if err := <-ended; !errors.Is(err, registrar.ErrLost) {
 		t.Errorf("Register = %v, want ErrLost", err)
 	}
@@ -165,7 +165,7 @@ func TestInterruptedCleanupIsFinishedAfterRestart(t *testing.T) {
 		t.Fatal("deleted by whom?")
 	}
 	start(t, func(c *shuffle.Config) { c.DataDir = dir })
-	wait.Until(t, "the directories are deleted", func() bool { return !exists(e.loc.Dirs[0]) && !exists(e.loc.Dirs[1]) })
+	testutil.WaitUntil(t, "the directories are deleted", func() bool { return !exists(e.loc.Dirs[0]) && !exists(e.loc.Dirs[1]) })
 }
 
 // A driver was silent for too long, and is back before its files are deleted.
@@ -194,7 +194,7 @@ func TestACleanupSparesANewExecutorOfTheSameApplication(t *testing.T) {
 	current := register("2", "spark-app-BBBB")
 	s.Close()
 	start(t, func(c *shuffle.Config) { c.DataDir = dir })
-	wait.Until(t, "the old files are deleted", func() bool { return !exists(old) })
+	testutil.WaitUntil(t, "the old files are deleted", func() bool { return !exists(old) })
 	if !exists(current) {
 		t.Error("the new executor has lost its files")
 	}

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // This file handles the messages in RPC and one-way frames, as Spark's ExternalBlockHandler does. The text of an error
@@ -24,15 +24,15 @@ func unsupportedError(text string) error {
 // sendFailure queues an RpcFailure with the text of err as the response to the given request. It returns only errors
 // from writing.
 func (c *conn) sendFailure(requestID int64, err error) error {
-	return c.out.writeFrame(wire.Frame{Type: wire.RPCFailure, RequestID: requestID, Error: err.Error()})
+	return c.out.writeFrame(shufflewire.Frame{Type: shufflewire.RPCFailure, RequestID: requestID, Error: err.Error()})
 }
 
 // handleRPC executes an RPC, and queues its response or failure. A failed or malformed request does not affect the
 // framing, so the connection stays open. handleRPC returns an error only if writing fails, or if the handler returns a
 // hangUpError.
-func (c *conn) handleRPC(f wire.Frame) error {
+func (c *conn) handleRPC(f shufflewire.Frame) error {
 	start := time.Now()
-	m, err := wire.DecodeMessage(f.Body)
+	m, err := shufflewire.DecodeMessage(f.Body)
 	if err != nil {
 		err = fmt.Errorf("java.lang.IllegalArgumentException: %w", err)
 		c.s.recordRequestFailure(c, "undecodable", err)
@@ -41,7 +41,7 @@ func (c *conn) handleRPC(f wire.Frame) error {
 	resume := func() {}
 	// The driver's heartbeats arrive on this connection, and are not read while this goroutine waits for the disk or the
 	// log. That time must not count against the application.
-	if _, ok := m.(wire.RegisterDriver); ok {
+	if _, ok := m.(shufflewire.RegisterDriver); ok {
 		resume = c.s.clock.suspend()
 	}
 	reply, acquired, err := c.handleMessage(m)
@@ -55,15 +55,15 @@ func (c *conn) handleRPC(f wire.Frame) error {
 	}
 	var body []byte
 	if reply != nil {
-		body = wire.AppendMessage(nil, reply)
+		body = shufflewire.AppendMessage(nil, reply)
 	}
 	defer c.frameMemory.Release(acquired) // writeFrame flushes a large response before it returns
-	return c.out.writeFrame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: body})
+	return c.out.writeFrame(shufflewire.Frame{Type: shufflewire.RPCResponse, RequestID: f.RequestID, Body: body})
 }
 
 // handleOneWay executes a message that has no response. Errors other than a hangUpError are only logged and counted.
 func (c *conn) handleOneWay(body []byte) error {
-	m, err := wire.DecodeMessage(body)
+	m, err := shufflewire.DecodeMessage(body)
 	kind := "undecodable"
 	if err == nil {
 		kind = m.Tag().String()
@@ -87,23 +87,23 @@ func onlyHangUp(err error) error {
 
 // handleMessage passes m to its handler, and returns the reply. A nil reply means an empty response. acquired is the
 // part of c.frameMemory that a large reply holds, which the caller must release when it is done with the reply.
-func (c *conn) handleMessage(m wire.Message) (reply wire.Message, acquired int64, err error) {
+func (c *conn) handleMessage(m shufflewire.Message) (reply shufflewire.Message, acquired int64, err error) {
 	switch m := m.(type) {
-	case wire.OpenBlocks:
+	case shufflewire.OpenBlocks:
 		reply, err = c.openBlocks(m)
-	case wire.FetchShuffleBlocks:
+	case shufflewire.FetchShuffleBlocks:
 		reply, err = c.fetchShuffleBlocks(m)
-	case wire.RegisterExecutor:
+	case shufflewire.RegisterExecutor:
 		err = c.registerExecutor(m)
-	case wire.RegisterDriver:
+	case shufflewire.RegisterDriver:
 		err = c.registerDriver(m)
-	case wire.Heartbeat:
+	case shufflewire.Heartbeat:
 		err = c.heartbeat(m)
-	case wire.RemoveBlocks:
+	case shufflewire.RemoveBlocks:
 		reply, err = c.removeBlocks(m)
-	case wire.GetLocalDirs:
+	case shufflewire.GetLocalDirs:
 		return c.getLocalDirs(m)
-	case wire.DiagnoseCorruption:
+	case shufflewire.DiagnoseCorruption:
 		reply, err = c.diagnoseCorruption(m)
 	default:
 		err = unsupportedMessageError(m.Tag())
@@ -112,11 +112,11 @@ func (c *conn) handleMessage(m wire.Message) (reply wire.Message, acquired int64
 }
 
 // unsupportedMessageError returns the error for a message that has no handler, in Spark's words.
-func unsupportedMessageError(tag wire.Tag) error {
+func unsupportedMessageError(tag shufflewire.Tag) error {
 	switch tag {
-	case wire.TagFinalizeShuffleMerge, wire.TagFetchShuffleBlockChunks, wire.TagPushBlockStream:
+	case shufflewire.TagFinalizeShuffleMerge, shufflewire.TagFetchShuffleBlockChunks, shufflewire.TagPushBlockStream:
 		return unsupportedError("Cannot handle shuffle block merge")
-	case wire.TagRemoveShuffleMerge:
+	case shufflewire.TagRemoveShuffleMerge:
 		return unsupportedError("Cannot handle merged shuffle remove")
 	}
 	return unsupportedError("Unexpected message: " + tag.String())
@@ -141,9 +141,9 @@ func (c *conn) restrictedUser() (int, error) {
 	}
 	if c.user == nil {
 		uid := 0
-		if peeruser.Check(c.socket) != nil {
+		if netutil.CheckPeerUser(c.socket) != nil {
 			var err error
-			if uid, err = peeruser.Of(c.socket); err != nil {
+			if uid, err = netutil.PeerUser(c.socket); err != nil {
 				return 0, fmt.Errorf("java.lang.SecurityException: %w", err)
 			}
 		}
@@ -163,7 +163,7 @@ func (c *conn) checkOwner(e *registry.Executor) error {
 }
 
 // openBlocks opens a stream for blocks that the client names by their IDs.
-func (c *conn) openBlocks(m wire.OpenBlocks) (wire.Message, error) {
+func (c *conn) openBlocks(m shufflewire.OpenBlocks) (shufflewire.Message, error) {
 	if err := c.authorize(m.AppID); err != nil {
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func (c *conn) openBlocks(m wire.OpenBlocks) (wire.Message, error) {
 }
 
 // fetchShuffleBlocks opens a stream for shuffle blocks that the client names by map and reduce IDs.
-func (c *conn) fetchShuffleBlocks(m wire.FetchShuffleBlocks) (wire.Message, error) {
+func (c *conn) fetchShuffleBlocks(m shufflewire.FetchShuffleBlocks) (shufflewire.Message, error) {
 	if err := c.authorize(m.AppID); err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (c *conn) fetchShuffleBlocks(m wire.FetchShuffleBlocks) (wire.Message, erro
 
 // registerExecutor stores where an executor keeps its files. If that replaces a different registration, the files that
 // were cached for the old one are evicted.
-func (c *conn) registerExecutor(m wire.RegisterExecutor) error {
+func (c *conn) registerExecutor(m shufflewire.RegisterExecutor) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (c *conn) registerExecutor(m wire.RegisterExecutor) error {
 const minRestrictedTimeout = 7 * 24 * time.Hour
 
 // registerDriver starts the application's heartbeat timeout.
-func (c *conn) registerDriver(m wire.RegisterDriver) error {
+func (c *conn) registerDriver(m shufflewire.RegisterDriver) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (c *conn) registerDriver(m wire.RegisterDriver) error {
 }
 
 // heartbeat records a driver's heartbeat. It returns a hangUpError if the driver is not registered.
-func (c *conn) heartbeat(m wire.Heartbeat) error {
+func (c *conn) heartbeat(m shufflewire.Heartbeat) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (c *conn) lookupExecutor(app, exec string) (*registry.Executor, error) {
 
 // removeBlocks deletes an executor's blocks, and replies with how many it deleted. A block that cannot be deleted is
 // logged, but does not fail the request.
-func (c *conn) removeBlocks(m wire.RemoveBlocks) (wire.Message, error) {
+func (c *conn) removeBlocks(m shufflewire.RemoveBlocks) (shufflewire.Message, error) {
 	e, err := c.lookupExecutor(m.AppID, m.ExecID)
 	if err != nil {
 		return nil, err
@@ -287,12 +287,12 @@ func (c *conn) removeBlocks(m wire.RemoveBlocks) (wire.Message, error) {
 	if err != nil {
 		c.s.log.Warn("Failed to delete blocks", "app", m.AppID, "executor", m.ExecID, "removed", n, "of", len(m.BlockIDs), "err", err)
 	}
-	return wire.BlocksRemoved{N: int32(n)}, nil
+	return shufflewire.BlocksRemoved{N: int32(n)}, nil
 }
 
 // getLocalDirs replies with the local directories of the given executors. The reply can be far larger than the request,
 // so its size is limited, and a large one is charged to c.frameMemory; see handleMessage.
-func (c *conn) getLocalDirs(m wire.GetLocalDirs) (_ wire.Message, acquired int64, _ error) {
+func (c *conn) getLocalDirs(m shufflewire.GetLocalDirs) (_ shufflewire.Message, acquired int64, _ error) {
 	if err := c.authorize(m.AppID); err != nil {
 		return nil, 0, err
 	}
@@ -300,7 +300,7 @@ func (c *conn) getLocalDirs(m wire.GetLocalDirs) (_ wire.Message, acquired int64
 		return nil, 0, fmt.Errorf("java.lang.IllegalArgumentException: at most %d executors can be asked for at a time",
 			maxExecutorsPerRequest)
 	}
-	reply := wire.LocalDirs{ExecIDs: m.ExecIDs}
+	reply := shufflewire.LocalDirs{ExecIDs: m.ExecIDs}
 	var size int64 // of the encoded directories, in bytes
 	for _, id := range m.ExecIDs {
 		e, err := c.lookupExecutor(m.AppID, id)
@@ -319,7 +319,7 @@ func (c *conn) getLocalDirs(m wire.GetLocalDirs) (_ wire.Message, acquired int64
 	if size > writeBufferSize {
 		acquired = 3 * size // the reply is copied into a message, and then into a frame
 		if !c.frameMemory.Acquire(acquired) {
-			return nil, 0, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
+			return nil, 0, fmt.Errorf("java.lang.IllegalStateException: %w", shufflewire.ErrNoMemory)
 		}
 	}
 	return reply, acquired, nil
@@ -330,7 +330,7 @@ func (c *conn) getLocalDirs(m wire.GetLocalDirs) (_ wire.Message, acquired int64
 const maxExecutorsPerRequest = 10_000
 
 // diagnoseCorruption replies with where a shuffle block that failed the client's checksum was corrupted.
-func (c *conn) diagnoseCorruption(m wire.DiagnoseCorruption) (wire.Message, error) {
+func (c *conn) diagnoseCorruption(m shufflewire.DiagnoseCorruption) (shufflewire.Message, error) {
 	e, err := c.lookupExecutor(m.AppID, m.ExecID)
 	if err != nil {
 		return nil, err
@@ -342,6 +342,6 @@ func (c *conn) diagnoseCorruption(m wire.DiagnoseCorruption) (wire.Message, erro
 	}
 	c.s.log.Warn("corrupt shuffle block diagnosed", "app", m.AppID, "executor", m.ExecID, "shuffle", m.ShuffleID,
 		"map", m.MapID, "reduce", m.ReduceID, "algorithm", m.Algorithm, "cause", verdict)
-	// blocks.Verdict and wire.Cause number their values alike.
-	return wire.CorruptionCause{Cause: wire.Cause(verdict)}, nil
+	// blocks.Verdict and shufflewire.Cause number their values alike.
+	return shufflewire.CorruptionCause{Cause: shufflewire.Cause(verdict)}, nil
 }

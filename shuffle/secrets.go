@@ -2,40 +2,38 @@ package shuffle
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // secretsFile provides the secrets in spark.shuffle.service.secretsFile, which has one "<application id> <secret>" per
 // line. The file is read again when it changes, so secrets of new applications need no restart. A secretsFile is safe
 // for concurrent use.
+//
+// It does not use a textfile.Watch, which notices a change up to half a second late: a new application would be refused meanwhile.
 type secretsFile struct {
 	path   string
 	shared string // the secret of applications that the file does not list; may be empty
 
 	mu      sync.Mutex        // guards the fields below
-	stamp   fileStamp         // while the file has this stamp, it is not read again
+	loaded  os.FileInfo       // the file that secrets came from; nil if the next lookup must read it again
 	secrets map[string]string // by application ID
+	problem string            // why the latest lookup could not read the file, or ""
 }
 
-// fileStamp identifies a version of a file's contents.
-type fileStamp struct {
-	mtime time.Time
-	size  int64
-}
-
-// minStampAge is how old the file's modification time must be before its stamp is trusted. A more recent file may have
-// changed again while it was being read, so the next lookup reads it again.
-const minStampAge = 2 * time.Second
+// minTrustedAge is how old the file's modification time must be before it is trusted. A more recent file may change
+// again and keep that time, so the next lookup reads it again.
+const minTrustedAge = 2 * time.Second
 
 // maxSecretsFile is the maximum size of the secrets file, in bytes.
 const maxSecretsFile = 16 << 20
 
-// newSecretsFile reads the file at path for the first time. Unlike later reads, this one reports its error.
+// newSecretsFile reads the file at path for the first time. Later reads only log their errors.
 func newSecretsFile(path, shared string) (*secretsFile, error) {
 	s := &secretsFile{path: path, shared: shared}
 	return s, s.refresh()
@@ -46,11 +44,21 @@ func newSecretsFile(path, shared string) (*secretsFile, error) {
 func (s *secretsFile) lookup(appID string) (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.refresh() // if the file is damaged or missing, its last contents remain valid
+	s.report(s.refresh())
 	if secret, ok := s.secrets[appID]; ok {
 		return secret, true
 	}
 	return s.shared, s.shared != ""
+}
+
+// report logs an error of refresh, unless the previous lookup had the same one. The caller must hold s.mu.
+func (s *secretsFile) report(err error) {
+	if err == nil {
+		s.problem = ""
+	} else if err.Error() != s.problem {
+		s.problem = err.Error()
+		slog.Error("shuffle: the secrets file cannot be used, so its earlier secrets stay valid until you correct it", "error", err)
+	}
 }
 
 // refresh reads the file if it has changed. It rejects a file that is accessible to users other than its owner and
@@ -60,8 +68,7 @@ func (s *secretsFile) refresh() error {
 	if err != nil {
 		return err
 	}
-	stamp := fileStamp{st.ModTime(), st.Size()}
-	if stamp == s.stamp {
+	if os.SameFile(st, s.loaded) && st.ModTime().Equal(s.loaded.ModTime()) && st.Size() == s.loaded.Size() {
 		return nil
 	}
 	if st.Mode().Perm()&0o007 != 0 {
@@ -78,9 +85,9 @@ func (s *secretsFile) refresh() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
 	}
-	s.secrets = secrets
-	if time.Since(stamp.mtime) > minStampAge {
-		s.stamp = stamp
+	s.secrets, s.loaded = secrets, nil
+	if time.Since(st.ModTime()) > minTrustedAge {
+		s.loaded = st
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 )
 
 // io.Copy would also use sendfile(2), but from the file's own position, and connections share open files. So this file

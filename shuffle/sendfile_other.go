@@ -7,7 +7,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 )
 
 // writeMore writes p. Unlike the version for Linux, it cannot tell the kernel that more data follows.

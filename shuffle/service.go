@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 )
 
@@ -60,9 +60,9 @@ type Service struct {
 // registrationsFile is the name of the database file in Config.DataDir.
 const registrationsFile = "shuffle-registrations.db"
 
-// New opens the registrations and starts to listen, so clients that connect before Serve is called
-// wait instead of being refused. Errors wrap [ErrConfig], [registry.ErrLocked] or
-// [registry.ErrVersion], or come from the network. On systems other than Linux, the error wraps
+// New opens the registrations and starts to listen, so clients that connect before Serve is called wait instead of being
+// refused. An invalid cfg causes an error that wraps [ErrConfig]. New also fails if it cannot listen, if another process
+// has the registrations open, or if they were written by a newer release. On systems other than Linux, the error wraps
 // [errors.ErrUnsupported].
 func New(cfg Config) (*Service, error) {
 	if err := checkSystem(); err != nil {

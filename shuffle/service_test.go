@@ -20,12 +20,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 func wantFailure(t *testing.T, err error, text string) {
@@ -81,19 +81,22 @@ func TestBlocksArriveWhicheverWayTheyAreAskedFor(t *testing.T) {
 				names = append(names, fmt.Sprintf("shuffle_7_3_%d", i))
 				reduces = append(reduces, int32(i))
 			}
-			ids := wire.NewStringList(names...)
+			ids := shufflewire.NewStringList(names...)
 			requests := []struct {
 				name string
-				m    wire.Message
+				m    shufflewire.Message
 				want [][]byte
 			}{
-				{"OpenBlocks", wire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: ids}, parts},
-				{"FetchShuffleBlocks", wire.NewFetchShuffleBlocks("app", "1", 7, []int64{1 << 33, 3}, [][]int32{{1, 0}, reduces}, false),
+				{"OpenBlocks", shufflewire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: ids}, parts},
+				{"FetchShuffleBlocks", shufflewire.NewFetchShuffleBlocks("app", "1", 7, []int64{1 << 33, 3}, [][]int32{{1, 0}, reduces}, false),
 					append([][]byte{other[1], other[0]}, parts...)},
-				{"FetchShuffleBlocks with an empty list", wire.NewFetchShuffleBlocks("app", "1", 7, []int64{3, 1 << 33}, [][]int32{{}, {0}}, false), other[:1]},
-				{"FetchShuffleBlocks in batches", wire.NewFetchShuffleBlocks("app", "1", 7, []int64{3, 1 << 33}, [][]int32{{1, 5}, {0, 2}}, true),
+				{"FetchShuffleBlocks with an empty list",
+					shufflewire.NewFetchShuffleBlocks("app", "1", 7, []int64{3, 1 << 33}, [][]int32{{}, {0}}, false), other[:1]},
+				{"FetchShuffleBlocks in batches",
+					shufflewire.NewFetchShuffleBlocks("app", "1", 7, []int64{3, 1 << 33}, [][]int32{{1, 5}, {0, 2}}, true),
 					[][]byte{bytes.Join(parts[1:5], nil), bytes.Join(other, nil)}},
-				{"RDD blocks", wire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: wire.NewStringList("rdd_1_2")}, [][]byte{[]byte("a cached partition")}},
+				{"RDD blocks", shufflewire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: shufflewire.NewStringList("rdd_1_2")},
+					[][]byte{[]byte("a cached partition")}},
 			}
 			ways := map[string]func(int64, int32) ([]byte, error){"chunks": c.ChunkReply, "streams": c.Stream}
 			for _, r := range requests {
@@ -104,7 +107,7 @@ func TestBlocksArriveWhicheverWayTheyAreAskedFor(t *testing.T) {
 					}
 					if way == "chunks" { // all are requested before the first is read
 						for i := range r.want {
-							c.Send(wire.Frame{Type: wire.ChunkFetchRequest, StreamID: h.StreamID, ChunkIndex: int32(i)})
+							c.Send(shufflewire.Frame{Type: shufflewire.ChunkFetchRequest, StreamID: h.StreamID, ChunkIndex: int32(i)})
 						}
 					}
 					for i, want := range r.want {
@@ -149,7 +152,7 @@ func TestRepliesMatchTheGoldenBytes(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: reading the reply: %v", x.name, err)
 		}
-		if got := hex.EncodeToString(wire.AppendFrame(nil, f)); got != x.want {
+		if got := hex.EncodeToString(shufflewire.AppendFrame(nil, f)); got != x.want {
 			t.Errorf("%s answered\n%s, want\n%s", x.name, got, x.want)
 		}
 	}
@@ -161,12 +164,12 @@ func TestRefusalsKeepTheConnection(t *testing.T) {
 	e := newExecutor(t, "app", "1")
 	e.register(c)
 	e.output(0, 0, 10)
-	open := func(ids ...string) wire.Message {
-		return wire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: wire.NewStringList(ids...)}
+	open := func(ids ...string) shufflewire.Message {
+		return shufflewire.OpenBlocks{AppID: "app", ExecID: "1", BlockIDs: shufflewire.NewStringList(ids...)}
 	}
 	tests := []struct {
 		name string
-		m    wire.Message
+		m    shufflewire.Message
 		text string
 	}{
 		{"no blocks", open(), "without blocks"},
@@ -174,16 +177,20 @@ func TestRefusalsKeepTheConnection(t *testing.T) {
 		{"two shuffles at once", open("shuffle_0_0_0", "shuffle_1_0_0"), "Expected shuffleId=0, got:shuffle_1_0_0"},
 		{"short id", open("shuffle_0_0"), "Unexpected shuffle block id format: "},
 		{"shuffle id among RDD ids", open("rdd_0_0", "shuffle_0_0_0"), "Unexpected block id format: "},
-		{"batch without bounds", wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{1, 2, 3}}, true), "a start and an end"},
-		{"dirs of an unknown executor", wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1", "2"}}, "Executor is not registered (appId=app, execId=2)"},
-		{"removal for an unknown application", wire.RemoveBlocks{AppID: "nobody", ExecID: "1", BlockIDs: []string{"rdd_0_0"}}, "Executor is not registered (appId=nobody, execId=1)"},
-		{"diagnosis for a stranger", wire.DiagnoseCorruption{AppID: "app", ExecID: "9", Algorithm: "CRC32"}, "Executor is not registered"},
-		{"diagnosis of a missing block", wire.DiagnoseCorruption{AppID: "app", ExecID: "1", ShuffleID: 5, Algorithm: "CRC32"}, "Failed to open file: shuffle_5_0_0.index"},
-		{"relative dirs", wire.RegisterExecutor{AppID: "app", ExecID: "2", LocalDirs: []string{"../x"}, SubDirs: 64}, "not an absolute path"},
-		{"timeout of zero", wire.RegisterDriver{AppID: "app"}, "must be positive"},
-		{"upload", wire.Unsupported{Type: wire.TagUploadBlock}, "Unexpected message: UploadBlock"},
-		{"a reply as request", wire.StreamHandle{}, "Unexpected message: StreamHandle"},
-		{"push merge", wire.Unsupported{Type: wire.TagFinalizeShuffleMerge}, "Cannot handle shuffle block merge"},
+		{"batch without bounds", shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{1, 2, 3}}, true), "a start and an end"},
+		{"dirs of an unknown executor", shufflewire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1", "2"}},
+			"Executor is not registered (appId=app, execId=2)"},
+		{"removal for an unknown application", shufflewire.RemoveBlocks{AppID: "nobody", ExecID: "1", BlockIDs: []string{"rdd_0_0"}},
+			"Executor is not registered (appId=nobody, execId=1)"},
+		{"diagnosis for a stranger", shufflewire.DiagnoseCorruption{AppID: "app", ExecID: "9", Algorithm: "CRC32"}, "Executor is not registered"},
+		{"diagnosis of a missing block", shufflewire.DiagnoseCorruption{AppID: "app", ExecID: "1", ShuffleID: 5, Algorithm: "CRC32"},
+			"Failed to open file: shuffle_5_0_0.index"},
+		{"relative dirs", shufflewire.RegisterExecutor{AppID: "app", ExecID: "2", LocalDirs: []string{"../x"}, SubDirs: 64},
+			"not an absolute path"},
+		{"timeout of zero", shufflewire.RegisterDriver{AppID: "app"}, "must be positive"},
+		{"upload", shufflewire.Unsupported{Type: shufflewire.TagUploadBlock}, "Unexpected message: UploadBlock"},
+		{"a reply as request", shufflewire.StreamHandle{}, "Unexpected message: StreamHandle"},
+		{"push merge", shufflewire.Unsupported{Type: shufflewire.TagFinalizeShuffleMerge}, "Cannot handle shuffle block merge"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -206,7 +213,7 @@ func TestChunksMustBeFetchedInOrder(t *testing.T) {
 	e := newExecutor(t, "app", "1")
 	e.register(c)
 	parts := e.output(0, 0, 10, 20, 30)
-	fetch := wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 7, 2}}, false)
+	fetch := shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 7, 2}}, false)
 	h, err := c.Open(fetch)
 	if err != nil {
 		t.Fatal(err)
@@ -235,18 +242,18 @@ func TestChunksMustBeFetchedInOrder(t *testing.T) {
 	_, err = dial(t, s, nil).Chunk(h.StreamID, 0)
 	wantFailure(t, err, "is closed") // the stream of another connection
 	for _, name := range []string{"", "x", "1_", "1_2_3", strings.Repeat("1", 1000)} {
-		c.Send(wire.Frame{Type: wire.StreamRequest, Stream: name})
-		if f, err := c.Next(); err != nil || f.Type != wire.StreamFailure || f.Stream != name {
+		c.Send(shufflewire.Frame{Type: shufflewire.StreamRequest, Stream: name})
+		if f, err := c.Next(); err != nil || f.Type != shufflewire.StreamFailure || f.Stream != name {
 			t.Fatalf("reply for the stream %.20q = %+v, %v, want a StreamFailure with that name", name, f, err)
 		}
 	}
-	h, err = c.Open(wire.NewFetchShuffleBlocks("app", "2", 0, []int64{0}, [][]int32{{0}}, false))
+	h, err = c.Open(shufflewire.NewFetchShuffleBlocks("app", "2", 0, []int64{0}, [][]int32{{0}}, false))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = c.Chunk(h.StreamID, 0)
 	wantFailure(t, err, "Executor is not registered (appId=app, execId=2)")
-	h, err = c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, nil, nil, false))
+	h, err = c.Open(shufflewire.NewFetchShuffleBlocks("app", "1", 0, nil, nil, false))
 	assert.ErrorIs(t, "opening no blocks", err, nil)
 	assert.Equal(t, "the number of chunks for no blocks", h.NumChunks, 0)
 }
@@ -259,24 +266,25 @@ func TestRequestsOtherThanFetchesAreAnswered(t *testing.T) {
 	part := e.output(0, 0, 100)[0]
 	sum := int64(adler32.Checksum(part))
 	e.write("shuffle_0_0_0.checksum.ADLER32", binary.BigEndian.AppendUint64(nil, uint64(sum)))
-	diagnose := func(sum int64, algorithm string) wire.Message {
-		return wire.DiagnoseCorruption{AppID: "app", ExecID: "1", Checksum: sum, Algorithm: algorithm}
+	diagnose := func(sum int64, algorithm string) shufflewire.Message {
+		return shufflewire.DiagnoseCorruption{AppID: "app", ExecID: "1", Checksum: sum, Algorithm: algorithm}
 	}
 	for _, tt := range []struct {
-		m, want wire.Message
+		m, want shufflewire.Message
 	}{
-		{diagnose(sum, "ADLER32"), wire.CorruptionCause{Cause: wire.CauseChecksumPass}},
-		{diagnose(1, "ADLER32"), wire.CorruptionCause{Cause: wire.CauseNetwork}},
-		{diagnose(1, "CRC32"), wire.CorruptionCause{Cause: wire.CauseUnknown}},
-		{diagnose(1, "MD5"), wire.CorruptionCause{Cause: wire.CauseUnsupportedAlgorithm}},
-		{wire.RemoveBlocks{AppID: "app", ExecID: "1", BlockIDs: []string{"shuffle_0_0_0.index", "shuffle_0_0_0.data", "rdd_5_5", "../x"}}, wire.BlocksRemoved{N: 2}},
+		{diagnose(sum, "ADLER32"), shufflewire.CorruptionCause{Cause: shufflewire.CauseChecksumPass}},
+		{diagnose(1, "ADLER32"), shufflewire.CorruptionCause{Cause: shufflewire.CauseNetwork}},
+		{diagnose(1, "CRC32"), shufflewire.CorruptionCause{Cause: shufflewire.CauseUnknown}},
+		{diagnose(1, "MD5"), shufflewire.CorruptionCause{Cause: shufflewire.CauseUnsupportedAlgorithm}},
+		{shufflewire.RemoveBlocks{AppID: "app", ExecID: "1",
+			BlockIDs: []string{"shuffle_0_0_0.index", "shuffle_0_0_0.data", "rdd_5_5", "../x"}}, shufflewire.BlocksRemoved{N: 2}},
 	} {
 		if got, err := c.RPC(tt.m); err != nil || got != tt.want {
 			t.Errorf("%+v: %+v, %v, want %+v", tt.m, got, err, tt.want)
 		}
 	}
-	got, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
-	dirs, ok := got.(wire.LocalDirs)
+	got, err := c.RPC(shufflewire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
+	dirs, ok := got.(shufflewire.LocalDirs)
 	assert.ErrorIs(t, "asking for the local directories", err, nil)
 	if !ok {
 		t.Fatalf("the answer: got %#v, want a wire.LocalDirs", got)
@@ -285,8 +293,9 @@ func TestRequestsOtherThanFetchesAreAnswered(t *testing.T) {
 	assert.Elements(t, "the local directories", dirs.Dirs[0], e.loc.Dirs)
 	// An upload is refused and ends the connection, because its raw bytes
 	// follow.
-	c.Send(wire.Frame{Type: wire.UploadStream, RequestID: 77, Meta: []byte{12}, ByteCount: 1 << 20})
-	if f, err := c.Next(); err != nil || f.Type != wire.RPCFailure || f.RequestID != 77 || !strings.Contains(f.Error, "Cannot handle shuffle block merge") {
+	c.Send(shufflewire.Frame{Type: shufflewire.UploadStream, RequestID: 77, Meta: []byte{12}, ByteCount: 1 << 20})
+	if f, err := c.Next(); err != nil || f.Type != shufflewire.RPCFailure || f.RequestID != 77 ||
+		!strings.Contains(f.Error, "Cannot handle shuffle block merge") {
 		t.Errorf(`reply to an upload = %+v, %v, want an RPCFailure for request 77 with "Cannot handle shuffle block merge"`, f, err)
 	}
 	if _, err := c.Next(); err != io.EOF {
@@ -301,7 +310,7 @@ func TestAuthenticatedConnectionsKeepToTheirApplication(t *testing.T) {
 	ea := newExecutor(t, "a", "1")
 	ea.register(a)
 	ea.output(0, 0, 10)
-	h, err := a.Open(wire.NewFetchShuffleBlocks("a", "1", 0, []int64{0}, [][]int32{{0}}, false))
+	h, err := a.Open(shufflewire.NewFetchShuffleBlocks("a", "1", 0, []int64{0}, [][]int32{{0}}, false))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,15 +318,15 @@ func TestAuthenticatedConnectionsKeepToTheirApplication(t *testing.T) {
 	wantFailure(t, err, "Unknown stream ID")
 	_, err = b.Stream(h.StreamID, 0)
 	wantFailure(t, err, "Unknown stream ID")
-	for _, m := range []wire.Message{
-		wire.NewFetchShuffleBlocks("a", "1", 0, []int64{0}, [][]int32{{0}}, false),
-		wire.OpenBlocks{AppID: "a", ExecID: "1", BlockIDs: wire.NewStringList("shuffle_0_0_0")},
-		wire.RegisterExecutor{AppID: "a", ExecID: "1", LocalDirs: []string{"/tmp/x"}, SubDirs: 64},
-		wire.RegisterDriver{AppID: "a", HeartbeatTimeoutMs: 1},
-		wire.RemoveBlocks{AppID: "a", ExecID: "1", BlockIDs: []string{"shuffle_0_0_0.data"}},
-		wire.GetLocalDirs{AppID: "a", ExecIDs: []string{"1"}},
-		wire.GetLocalDirs{AppID: "a"},
-		wire.DiagnoseCorruption{AppID: "a", ExecID: "1", Algorithm: "CRC32"},
+	for _, m := range []shufflewire.Message{
+		shufflewire.NewFetchShuffleBlocks("a", "1", 0, []int64{0}, [][]int32{{0}}, false),
+		shufflewire.OpenBlocks{AppID: "a", ExecID: "1", BlockIDs: shufflewire.NewStringList("shuffle_0_0_0")},
+		shufflewire.RegisterExecutor{AppID: "a", ExecID: "1", LocalDirs: []string{"/tmp/x"}, SubDirs: 64},
+		shufflewire.RegisterDriver{AppID: "a", HeartbeatTimeoutMs: 1},
+		shufflewire.RemoveBlocks{AppID: "a", ExecID: "1", BlockIDs: []string{"shuffle_0_0_0.data"}},
+		shufflewire.GetLocalDirs{AppID: "a", ExecIDs: []string{"1"}},
+		shufflewire.GetLocalDirs{AppID: "a"},
+		shufflewire.DiagnoseCorruption{AppID: "a", ExecID: "1", Algorithm: "CRC32"},
 	} {
 		_, err := b.RPC(m)
 		wantFailure(t, err, "Client for b not authorized for application a.")
@@ -332,8 +341,9 @@ func TestNothingIsAnsweredBeforeAuthentication(t *testing.T) {
 		c.Auth, c.AuthTimeout = &auth.Config{Secrets: secretOf, Crypto: true, SASLFallback: true}, time.Hour
 	})
 	t.Run("chunk, stream and one-way requests end the connection", func(t *testing.T) {
-		for _, f := range []wire.Frame{{Type: wire.ChunkFetchRequest, StreamID: 1}, {Type: wire.StreamRequest, Stream: "1_0"},
-			{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: "a"})}} {
+		for _, f := range []shufflewire.Frame{{Type: shufflewire.ChunkFetchRequest, StreamID: 1},
+			{Type: shufflewire.StreamRequest, Stream: "1_0"},
+			{Type: shufflewire.OneWayMessage, Body: shufflewire.AppendMessage(nil, shufflewire.Heartbeat{AppID: "a"})}} {
 			c := dial(t, s, nil)
 			c.Send(f)
 			if got, err := c.Next(); err != io.EOF {
@@ -344,7 +354,7 @@ func TestNothingIsAnsweredBeforeAuthentication(t *testing.T) {
 	t.Run("RPCs are treated as handshakes", func(t *testing.T) {
 		c := dial(t, s, nil)
 		for range 3 {
-			_, err := c.RPC(wire.RegisterExecutor{AppID: "a", ExecID: "1", LocalDirs: []string{"/tmp"}, SubDirs: 64})
+			_, err := c.RPC(shufflewire.RegisterExecutor{AppID: "a", ExecID: "1", LocalDirs: []string{"/tmp"}, SubDirs: 64})
 			wantFailure(t, err, "Expected SaslMessage")
 		}
 		if _, err := c.Next(); err != io.EOF {
@@ -379,16 +389,16 @@ func TestSilentApplicationsAreRemovedWithTheirFiles(t *testing.T) {
 		e.output(0, 0, 10)
 	}
 	for _, app := range []string{"silent", "beating"} {
-		c.RPC(wire.RegisterDriver{AppID: app, HeartbeatTimeoutMs: 2000})
+		c.RPC(shufflewire.RegisterDriver{AppID: app, HeartbeatTimeoutMs: 2000})
 	}
 	for range 3 {
 		passed.Add(int64(1500 * time.Millisecond))
-		c.Send(wire.Frame{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: "beating"})})
-		if _, err := c.RPC(wire.GetLocalDirs{AppID: "beating", ExecIDs: []string{"1"}}); err != nil { // after the heartbeat
+		c.Send(shufflewire.Frame{Type: shufflewire.OneWayMessage, Body: shufflewire.AppendMessage(nil, shufflewire.Heartbeat{AppID: "beating"})})
+		if _, err := c.RPC(shufflewire.GetLocalDirs{AppID: "beating", ExecIDs: []string{"1"}}); err != nil { // after the heartbeat
 			t.Fatalf("removed despite its heartbeats: %v", err)
 		}
 	}
-	wait.Until(t, "the silent application's directories are gone", func() bool {
+	testutil.WaitUntil(t, "the silent application's directories are gone", func() bool {
 		return !exists(silent.loc.Dirs[0]) && !exists(silent.loc.Dirs[1])
 	})
 	for _, e := range []*executor{beating, undriven} {
@@ -396,18 +406,18 @@ func TestSilentApplicationsAreRemovedWithTheirFiles(t *testing.T) {
 			t.Errorf("%s lost its files", e.app)
 		}
 	}
-	_, err := c.RPC(wire.GetLocalDirs{AppID: "silent", ExecIDs: []string{"1"}})
+	_, err := c.RPC(shufflewire.GetLocalDirs{AppID: "silent", ExecIDs: []string{"1"}})
 	wantFailure(t, err, "Executor is not registered")
 
 	if err := s.RemoveApplication("undriven", false); err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.RPC(wire.GetLocalDirs{AppID: "undriven", ExecIDs: []string{"1"}})
+	_, err = c.RPC(shufflewire.GetLocalDirs{AppID: "undriven", ExecIDs: []string{"1"}})
 	wantFailure(t, err, "Executor is not registered")
 	if err := s.RemoveApplication("beating", true); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "the directories of a removed application are gone", func() bool { return !exists(beating.loc.Dirs[0]) })
+	testutil.WaitUntil(t, "the directories of a removed application are gone", func() bool { return !exists(beating.loc.Dirs[0]) })
 	if !exists(undriven.path("shuffle_0_0_0.data")) {
 		t.Error("removed without cleanup, but the files are gone")
 	}
@@ -419,7 +429,7 @@ func TestHealthAndMetricsAreServedOverHTTP(t *testing.T) {
 	e := newExecutor(t, "app", "1")
 	e.register(c)
 	e.output(0, 0, 1000)
-	h, err := c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false))
+	h, err := c.Open(shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false))
 	if err != nil {
 		t.Fatal(err)
 	}

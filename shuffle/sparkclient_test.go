@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
@@ -178,7 +178,7 @@ func TestRealSparkMesosDriverKeepsItsFilesWhileItSendsHeartbeats(t *testing.T) {
 	e.loc.Dirs = e.loc.Dirs[:1]
 	e.output(0, 0, 10)
 	_, end := sparkClient(t, spark, s, e, "", map[string]string{"mesos": "true"})
-	wait.Until(t, "forty heartbeats, twice its timeout", func() bool {
+	testutil.WaitUntil(t, "forty heartbeats, twice its timeout", func() bool {
 		n, err := strconv.Atoi(metric(s, "ha_dispatcher_shuffle_heartbeats_total"))
 		return err == nil && n >= 40
 	})
@@ -186,5 +186,5 @@ func TestRealSparkMesosDriverKeepsItsFilesWhileItSendsHeartbeats(t *testing.T) {
 		metric(s, "ha_dispatcher_shuffle_expired_apps_total"), "0")
 	assert.Equal(t, "whether the directory exists while the driver sends heartbeats", exists(e.loc.Dirs[0]), true)
 	end()
-	wait.Until(t, "removed with its files after the driver's death", func() bool { return !exists(e.loc.Dirs[0]) })
+	testutil.WaitUntil(t, "removed with its files after the driver's death", func() bool { return !exists(e.loc.Dirs[0]) })
 }

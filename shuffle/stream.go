@@ -8,9 +8,9 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // A client fetches blocks in two steps. First, it lists them in an OpenBlocks or FetchShuffleBlocks RPC, which opens a
@@ -37,7 +37,7 @@ const streamOverhead = 256
 // newShuffleStream returns the stream for a FetchShuffleBlocks request. The stream keeps the request's arrays, and
 // needs only a cursor into them, because chunks are fetched in order. A batch fetch has one chunk for each map, which
 // covers a range of reduce partitions. Any other has one chunk for each reduce ID.
-func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
+func newShuffleStream(m shufflewire.FetchShuffleBlocks) (*stream, error) {
 	s := &stream{
 		app: m.AppID, exec: m.ExecID,
 		memoryBytes: streamOverhead + int64(8*cap(m.MapIDs)+4*cap(m.ReduceCounts)+4*cap(m.ReduceIDs)),
@@ -71,7 +71,7 @@ func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
 
 // newNamedStream returns the stream for an OpenBlocks request. The first block ID determines whether all are RDD blocks
 // or shuffle blocks. All IDs are parsed at once, as in Spark since 3.0, and stored as numbers.
-func newNamedStream(m wire.OpenBlocks) (*stream, error) {
+func newNamedStream(m shufflewire.OpenBlocks) (*stream, error) {
 	n := m.BlockIDs.Len()
 	if n == 0 {
 		return nil, fmt.Errorf("java.lang.IllegalArgumentException: OpenBlocks without blocks")
@@ -88,7 +88,7 @@ func newNamedStream(m wire.OpenBlocks) (*stream, error) {
 }
 
 // initShuffleBlocks makes s serve the named shuffle blocks, which must all belong to one shuffle.
-func (s *stream) initShuffleBlocks(names wire.StringList) error {
+func (s *stream) initShuffleBlocks(names shufflewire.StringList) error {
 	ids := make([]blocks.ShuffleID, 0, names.Len())
 	for i, name := range names.All() {
 		id, err := blocks.ParseShuffle(name)
@@ -109,7 +109,7 @@ func (s *stream) initShuffleBlocks(names wire.StringList) error {
 }
 
 // initRDDBlocks makes s serve the named RDD blocks.
-func (s *stream) initRDDBlocks(names wire.StringList) error {
+func (s *stream) initRDDBlocks(names shufflewire.StringList) error {
 	ids := make([]blocks.RDDID, 0, names.Len())
 	for _, name := range names.All() {
 		id, err := blocks.ParseRDD(name)
@@ -128,7 +128,7 @@ func (s *stream) initRDDBlocks(names wire.StringList) error {
 // registerStream gives s an ID, and adds it to the connection's open streams. It fails if that would exceed
 // Config.MaxOpenChunks or the stream budget. An empty stream gets a handle but is not kept, because no fetch would ever
 // remove it.
-func (c *conn) registerStream(s *stream) (wire.Message, error) {
+func (c *conn) registerStream(s *stream) (shufflewire.Message, error) {
 	chunks := max(1, int64(s.total))
 	if c.openChunks+chunks > c.s.cfg.MaxOpenChunks {
 		c.s.metrics.refused.WithLabelValues("open_chunks").Inc()
@@ -137,10 +137,10 @@ func (c *conn) registerStream(s *stream) (wire.Message, error) {
 	}
 	if !c.streamMemory.Acquire(s.memoryBytes) {
 		c.s.metrics.refused.WithLabelValues("no_memory").Inc()
-		return nil, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
+		return nil, fmt.Errorf("java.lang.IllegalStateException: %w", shufflewire.ErrNoMemory)
 	}
 	id := c.s.lastStreamID.Add(1)
-	handle := wire.StreamHandle{StreamID: id, NumChunks: s.total}
+	handle := shufflewire.StreamHandle{StreamID: id, NumChunks: s.total}
 	if s.total == 0 {
 		c.streamMemory.Release(s.memoryBytes)
 		return handle, nil
@@ -221,16 +221,16 @@ func notRegisteredError(app, exec string) error {
 
 // fetch responds to a ChunkFetchRequest or a StreamRequest with the block that it names, or with a failure if the block
 // cannot be found or read. An error ends the connection. It is errOverload if Config.MaxChunksInFlight is exceeded.
-func (c *conn) fetch(f wire.Frame) (err error) {
+func (c *conn) fetch(f shufflewire.Frame) (err error) {
 	inFlight := c.s.chunksInFlight.Add(1)
 	defer c.s.chunksInFlight.Add(-1)
 	if limit := c.s.cfg.MaxChunksInFlight; limit > 0 && inFlight > limit {
 		c.s.metrics.refused.WithLabelValues("chunks_in_flight").Inc()
 		return errOverload
 	}
-	kind, failure := "chunk", wire.ChunkFetchFailure
-	if f.Type == wire.StreamRequest {
-		kind, failure = "stream", wire.StreamFailure
+	kind, failure := "chunk", shufflewire.ChunkFetchFailure
+	if f.Type == shufflewire.StreamRequest {
+		kind, failure = "stream", shufflewire.StreamFailure
 		f.StreamID, f.ChunkIndex, err = parseStreamName(f.Stream)
 	}
 	var b blocks.Block
@@ -256,11 +256,11 @@ func (c *conn) fetch(f wire.Frame) (err error) {
 
 // appendBlockHeader appends the part of the response to request that precedes a block of size bytes. Clients use a
 // StreamRequest for a block that they write to disk. Such a block follows the response frame instead of being part of it.
-func appendBlockHeader(p []byte, request *wire.Frame, size int64) []byte {
-	if request.Type == wire.StreamRequest {
-		return wire.AppendFrame(p, wire.Frame{Type: wire.StreamResponse, Stream: request.Stream, ByteCount: size})
+func appendBlockHeader(p []byte, request *shufflewire.Frame, size int64) []byte {
+	if request.Type == shufflewire.StreamRequest {
+		return shufflewire.AppendFrame(p, shufflewire.Frame{Type: shufflewire.StreamResponse, Stream: request.Stream, ByteCount: size})
 	}
-	return wire.AppendChunkHeader(p, request.StreamID, request.ChunkIndex, size)
+	return shufflewire.AppendChunkHeader(p, request.StreamID, request.ChunkIndex, size)
 }
 
 // maxStreamName is the maximum length of "<stream>_<chunk>", two decimal

@@ -8,9 +8,9 @@ import (
 	"io"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 )
 
 // The service accepts clients with and without TLS on the same port, because Spark 3 has no TLS. This file reads the
@@ -18,7 +18,7 @@ import (
 
 // readTLS returns Config.TLS and TLSRequired from spark.ssl.rpc.* in props.
 func (p *properties) readTLS(props map[string]string) (cfg *tls.Config, required bool) {
-	settings, err := rpctls.Read(props)
+	settings, err := auth.ReadTLS(props)
 	if err != nil {
 		p.addProblem("%v", err)
 		return nil, false
@@ -52,7 +52,7 @@ func (c *conn) negotiateTLS() error {
 	if _, err := io.ReadFull(connReader{c}, first); err != nil {
 		return err
 	}
-	if first[0] != rpctls.HandshakeRecordType {
+	if first[0] != auth.HandshakeRecordType {
 		c.source = io.MultiReader(bytes.NewReader(first), c.source)
 		if c.s.cfg.TLSRequired {
 			return c.rejectPlaintext()
@@ -66,7 +66,7 @@ func (c *conn) negotiateTLS() error {
 		c.s.metrics.refused.WithLabelValues("tls_handshake").Inc()
 		return errors.New("the client uses TLS, which is off in this service; set spark.ssl.rpc.enabled=true")
 	}
-	tlsConn := rpctls.Server(stallTolerantConn{c.nc, c}, c.s.cfg.TLS)
+	tlsConn := auth.TLSServer(stallTolerantConn{c.nc, c}, c.s.cfg.TLS)
 	c.deadline = time.Now().Add(c.s.cfg.AuthTimeout)
 	_ = tlsConn.SetDeadline(c.deadline) // if the connection is closed, its next use fails
 	if err := tlsConn.Handshake(); err != nil {
@@ -90,7 +90,7 @@ var errTLSRequired = errors.New("java.lang.SecurityException: this shuffle servi
 func (c *conn) rejectPlaintext() error {
 	c.s.metrics.refused.WithLabelValues("tls_required").Inc()
 	c.in.SetMax(maxHandshakeFrame)
-	if f, err := c.in.Next(); err == nil && f.Type == wire.RPCRequest {
+	if f, err := c.in.Next(); err == nil && f.Type == shufflewire.RPCRequest {
 		c.failAndFlush(f.RequestID, errTLSRequired)
 		c.linger()
 	}

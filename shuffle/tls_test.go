@@ -23,13 +23,12 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 const (
@@ -75,20 +74,20 @@ func settings(pairs string) map[string]string {
 	return props
 }
 
-func startWithSettings(t *testing.T, pairs string) (*shuffle.Service, *logbuffer.Buffer) {
+func startWithSettings(t *testing.T, pairs string) (*shuffle.Service, *testutil.LogBuffer) {
 	t.Helper()
 	cfg, err := shuffle.FromProperties(settings(pairs))
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := new(logbuffer.Buffer)
+	log := new(testutil.LogBuffer)
 	cfg.Addr, cfg.Log = "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil))
 	return start(t, func(c *shuffle.Config) { *c = cfg }), log
 }
 
 func dialTLS(t *testing.T, s *shuffle.Service, roots *x509.CertPool) *blockClient {
 	t.Helper()
-	return newBlockClient(rpctls.Client(dial(t, s, nil).Conn, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
+	return newBlockClient(auth.TLSClient(dial(t, s, nil).Conn, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
 }
 
 func wantBlocksServed(t *testing.T, c *blockClient) {
@@ -96,7 +95,7 @@ func wantBlocksServed(t *testing.T, c *blockClient) {
 	e := newExecutor(t, "app", "1")
 	parts := e.output(0, 0, 10, 300<<10)
 	e.register(c)
-	handle, err := c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 1}}, false))
+	handle, err := c.Open(shufflewire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0, 1}}, false))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +172,7 @@ func TestAStalledTLSHandshakeIsClosed(t *testing.T) {
 	inKeyDir(t)
 	s, _ := startWithSettings(t, withPEM+"spark.network.auth.rpcTimeout=10ms")
 	c := dial(t, s, nil)
-	assert.Must(c.Conn.Write([]byte{rpctls.HandshakeRecordType}))
+	assert.Must(c.Conn.Write([]byte{auth.HandshakeRecordType}))
 	if _, err := c.Next(); err == nil || errors.As(err, new(net.Error)) {
 		t.Errorf("got %v, want the end of the connection", err)
 	}
@@ -230,7 +229,7 @@ func TestTheLogExplainsMistakesWithTLS(t *testing.T) {
 		"":                              "the client uses TLS",
 	} {
 		s, log := startWithSettings(t, pairs)
-		_, _ = dialTLS(t, s, roots).RPC(wire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 1000}) // fails if TLS is off
+		_, _ = dialTLS(t, s, roots).RPC(shufflewire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 1000}) // fails if TLS is off
 		s.Close()
 		if !log.Contains(want) {
 			t.Errorf("%q: logged %q, want %q", pairs, log, want)

@@ -18,7 +18,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -43,7 +43,7 @@ func TestARestoredCopyLeavesTheFrameworkAloneUntilItIsReinstated(t *testing.T) {
 				problem, self := n.Inside().Status().Problem, n.Store().Status().Members[i]
 				assert.ErrorIs(t, "the node's problem", problem, backend.ErrOtherOwner)
 				assert.Contains(t, self.CannotLead, "another cluster")
-				if err := (backup.Replica{Store: n.Store()}).Ready(t.Context()); !errors.Is(err, backup.ErrCopy) {
+				if err := (nodeadmin.Replica{Store: n.Store()}).Ready(t.Context()); !errors.Is(err, nodeadmin.ErrBackupCopy) {
 					t.Errorf("its backups get %v", err)
 				}
 			}

@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -163,12 +163,12 @@ func TestReleasedTasksSurviveARestart(t *testing.T) {
 }
 
 func TestReleasedTasksSurviveOutages(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, o := range released.Outages {
 		t.Run(o.Name, func(t *testing.T) {
 			withReleasedTasks(t, func(_ context.Context, t *testing.T, dir string) {
 				o.Prepare(t, dir, released.LatestSnapshot(t, dir, "n2"))
-				master := port.Addr(t)
+				master := netutil.ReserveAddr(t)
 				synctest.Test(t, func(t *testing.T) { surviveOutage(t, o, dir, master) })
 			})
 		})
@@ -204,7 +204,7 @@ func TestReleasedTasksSurviveARestore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := openBatch(t, batchConfig("new"), dir, port.Addr(t), "new")[0]
+		n := openBatch(t, batchConfig("new"), dir, netutil.ReserveAddr(t), "new")[0]
 		if err := n.Read(ctx, func(*batch) {}); err != nil { // waits for the election
 			t.Fatal(err)
 		}

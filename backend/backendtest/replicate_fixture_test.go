@@ -36,6 +36,8 @@ type entry struct {
 
 type ledgerCluster = storetest.Cluster[*backend.Framework[ledger, entry, bool]]
 
+var errUnwanted = errors.New("no longer wanted")
+
 func (l *ledger) apply(e entry) (bool, error) {
 	l.Waiting, l.Canceled = append(l.Waiting, e.Add...), append(l.Canceled, e.Cancel...)
 	if e.Task == nil {
@@ -45,7 +47,7 @@ func (l *ledger) apply(e entry) (bool, error) {
 	l.Waiting = slices.DeleteFunc(l.Waiting, func(key string) bool { return key == t.Key })
 	switch {
 	case t.Key == "refused":
-		return false, errors.New("no longer wanted")
+		return false, errUnwanted
 	case t.State == mesosutil.TaskLost:
 		l.Waiting = append(l.Waiting, t.Key)
 	case t.State != mesosutil.TaskLaunching:
@@ -113,6 +115,7 @@ func startLedger(t *testing.T, cfg backend.Config, opts storetest.Options) (*mes
 	m.SimulateExecutors(func(ctx context.Context, cfg agent.Config) error {
 		return executor.Run(ctx, executor.Config{Mesos: cfg}, sizer{})
 	})
+	opts.ErrorsWithChanges = []error{errUnwanted} // a refused task no longer waits
 	return m, backendtest.Replicate(t, m, cfg, ledgerProgram, opts)
 }
 

@@ -16,8 +16,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -26,7 +27,8 @@ import (
 
 func TestAProgramGetsEachEventOnceWhereverTheLeaderDies(t *testing.T) {
 	t.Parallel()
-	for _, point := range []string{backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted} {
+	for _, point := range []string{framework.FailIntentCommitted, framework.FailAccepted, framework.FailStatusReceived,
+		framework.FailStatusCommitted} {
 		t.Run(point, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				var reached atomic.Bool
@@ -53,7 +55,7 @@ func TestAProgramGetsEachEventOnceWhereverTheLeaderDies(t *testing.T) {
 
 func TestResultsArriveUpToTheLimit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		slow.Require(t)
+		testutil.Slow(t)
 		_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
 		var keys []string // more than one entry holds
 		for i := range 32 {

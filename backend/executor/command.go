@@ -79,8 +79,11 @@ func (c *Command) check() (err error) {
 		return errors.New("a NUL byte in the command")
 	}
 	for name, value := range c.Env {
-		if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
+		if name == "" || strings.ContainsAny(name, "=\x00") {
 			return fmt.Errorf("env: %q is not a valid name", name)
+		}
+		if strings.ContainsRune(value, 0) {
+			return fmt.Errorf("env: a NUL byte in the value of %q", name)
 		}
 	}
 	if c.Timeout == "" {

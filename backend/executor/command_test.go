@@ -27,7 +27,7 @@ func TestParseCommandAcceptsOnlyValidCommands(t *testing.T) {
 		`{"argv":["a\u0000b"]}`:              "NUL",
 		`{"shell":"a","env":{"":"x"}}`:       "is not a valid name",
 		`{"shell":"a","env":{"A=B":"x"}}`:    "is not a valid name",
-		`{"shell":"a","env":{"A":"\u0000"}}`: "is not a valid name",
+		`{"shell":"a","env":{"A":"\u0000"}}`: `a NUL byte in the value of "A"`,
 		`{"shell":"a","timeout":"soon"}`:     "timeout",
 		`{"shell":"a","timeout":"-1s"}`:      "timeout",
 		`{"shell":"a","timeout":"9000h"}`:    "timeout",

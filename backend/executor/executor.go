@@ -96,7 +96,7 @@ type executor struct {
 	supportsKilling bool             // the framework understands TASK_KILLING
 }
 
-// Run is an executor. It runs the tasks that the agent launches until
+// Run makes this process a Mesos executor. It runs the tasks that the agent launches until
 //   - the agent shuts it down, or ctx ends: all tasks are killed, the agent gets
 //     their last updates, and Run returns nil or ctx.Err(),
 //   - the agent is lost or refuses the executor: all tasks are killed, and Run

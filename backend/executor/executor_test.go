@@ -15,9 +15,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -226,7 +225,7 @@ func TestTasksEndWhenTheAgentDoesNotReturn(t *testing.T) {
 // written waits until a file contains a process id.
 func written(t *testing.T, file string) (pid int) {
 	t.Helper()
-	wait.Until(t, file, func() bool {
+	testutil.WaitUntil(t, file, func() bool {
 		line, _ := os.ReadFile(file)
 		_, err := fmt.Sscanf(string(line), "%d\n", &pid)
 		return err == nil
@@ -237,7 +236,7 @@ func written(t *testing.T, file string) (pid int) {
 // gone waits until a process has ended or is a zombie.
 func gone(t *testing.T, pid int) {
 	t.Helper()
-	wait.Until(t, fmt.Sprint("the end of ", pid), func() bool { return !procs.Alive(pid) })
+	testutil.WaitUntil(t, fmt.Sprint("the end of ", pid), func() bool { return !testutil.IsAlive(pid) })
 }
 
 func TestConfigIsChecked(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -31,7 +31,7 @@ type Task struct {
 
 	// sendMu orders the task's updates, and guards lastSent. It is held while an update waits for space in the client,
 	// so the executor's loop must never take it.
-	sendMu   longlock.Mutex
+	sendMu   syncutil.Mutex
 	lastSent mesos.TaskState
 
 	mu            sync.Mutex    // guards the fields below; never held while an update is sent

@@ -58,8 +58,8 @@ var buildTaskExecutor = sync.OnceValues(func() ([]byte, error) {
 	return gzippedJar(func(class string) bool { return strings.HasPrefix(class, executorClasses) })
 })
 
-// Bootstrap returns a jar of a few kilobytes with the program that downloads Jar from the nodes; see
-// launch.DispatcherConf.
+// Bootstrap returns a jar of a few kilobytes with the program that downloads Jar from the nodes. It is small enough to
+// travel in the command of a driver.
 func Bootstrap() ([]byte, error) {
 	jar, err := buildBootstrap()
 	return bytes.Clone(jar), err

@@ -34,7 +34,7 @@ func TestWrongArgumentsExitWithTheUsageCode(t *testing.T) {
 		"list x":                              "See 'ha-dispatcher list --help'",
 		"list --limit -1":                     "--limit -1",
 		"logs a --json":                       "Unrecognized option: '--json'", // a driver's output is not JSON
-		"submit --command x --conf =v":        "--conf =v: must be KEY=VALUE",
+		"submit --command x --conf =v":        "--conf =…: must be KEY=VALUE",
 		"submit --command x --env A":          "--env A: must be NAME=VALUE",
 		"submit --command x --cores many":     "invalid argument",
 		"submit --date 2024-01-31 app.py":     "Unrecognized option: '--date'",

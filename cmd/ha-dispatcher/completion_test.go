@@ -60,10 +60,10 @@ func TestManualPages(t *testing.T) {
 		t.Fatalf("exit code %d\n%s", code, out)
 	}
 	for name, want := range map[string][]string{
-		"ha-dispatcher":                       {".BR ha\\-dispatcher\\-serve (1)", ".SS Run jobs", ".SH EXIT STATUS"},
-		"ha-dispatcher-serve":                 {"\\fB\\-h, \\-\\-host\\fR \\fIstring\\fR", "(default 127.0.0.1)", "\\-\\-raft\\-key"},
-		"ha-dispatcher-cluster-snapshot-save": {".SH SYNOPSIS"},
-		"ha-dispatcher-tls-create":            {".SH EXAMPLES\n.PP\n.nf\n  # Create", "\n  ha\\-dispatcher tls create n1=h1"},
+		"ha-dispatcher":                       {"\\fBha\\-dispatcher\\-serve\\fP(1)", ".SS Run jobs", ".SH EXIT STATUS"},
+		"ha-dispatcher-serve":                 {"\\fB\\-h, \\-\\-host\\fP \\fIstring\\fP", "(default 127.0.0.1)", "\\-\\-raft\\-key"},
+		"ha-dispatcher-cluster-snapshot-save": {".SH NAME\nha\\-dispatcher\\-cluster\\-snapshot\\-save \\- ", ".SH SYNOPSIS"},
+		"ha-dispatcher-tls-create":            {".SH EXAMPLES\n.EX\n# Create", "\nha\\-dispatcher tls create n1=h1"},
 	} {
 		page, err := os.ReadFile(filepath.Join(dir, name+".1"))
 		if err != nil {
@@ -73,6 +73,9 @@ func TestManualPages(t *testing.T) {
 			if !strings.Contains(string(page), text) {
 				t.Errorf("%s: no %q in\n%s", name, text, page)
 			}
+		}
+		if strings.Contains(string(page), "\n\n.") {
+			t.Errorf("%s: an empty line before a request doubles the space between paragraphs:\n%s", name, page)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 func TestAHugeFileIsRefusedWithTheLimit(t *testing.T) {

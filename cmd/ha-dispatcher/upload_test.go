@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // laptop creates files in a new working directory. It returns a function that runs a command against a server that
@@ -26,7 +26,7 @@ func laptop(t *testing.T, files map[string]string) func(line string, wantCode in
 	for name, text := range files {
 		assert.NoError(t, os.WriteFile(name, []byte(text), 0o600))
 	}
-	var requests logbuffer.Buffer
+	var requests testutil.LogBuffer
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Fprintln(&requests, r.Method, r.URL.Path, string(body))

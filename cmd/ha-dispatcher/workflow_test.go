@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node/nodetest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -125,7 +125,7 @@ func TestARunStartsAgainOnceItsKilledDriverHasEnded(t *testing.T) {
 	s := newSite(t)
 	id, _ := s.run(0, "submit --run-name a -c spark.mesos.dispatcher.driver.killGracePeriod=1h",
 		s.job("trap '' TERM; echo > ready; "+untilReleased+"; false"))
-	wait.Until(t, "the trap", func() bool { return s.read("ready") != "" })
+	testutil.WaitUntil(t, "the trap", func() bool { return s.read("ready") != "" })
 	s.run(0, "kill", id)
 	s.once("/v1/runs", func(*http.Response) bool { return s.create("release") != nil })
 	_, notes := s.run(0, "submit --wait --run-name a", s.job("true"))
@@ -160,7 +160,7 @@ func TestAnOutcomeAnswersForADeletedRecord(t *testing.T) {
 	const submit = "submit --idempotency-key k --name report -c spark.master=spark://host:7077"
 	job := s.job(untilReleased)
 	id, _ := s.run(0, submit, job)
-	wait.Until(t, "its start", func() bool { return s.read("starts") != "" })
+	testutil.WaitUntil(t, "its start", func() bool { return s.read("starts") != "" })
 	s.run(0, "kill --wait", id)
 	s.forgetRecords()
 	out, notes := s.run(1, submit+" --wait --json", job)

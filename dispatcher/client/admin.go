@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -12,7 +13,7 @@ import (
 )
 
 // This file has the calls about the cluster as a whole: its status and members, the Mesos agents, queues and quotas,
-// tokens, and the import from another dispatcher.
+// usage, and tokens.
 
 // Cluster returns the state of the cluster as seen by the responding node. It prefers a node that knows the leader, and
 // then one that has not lost its data.
@@ -57,8 +58,8 @@ func (c *Client) ForceRemove(ctx context.Context, id string) (*api.Cluster, erro
 	return c.clusterChange(ctx, "remove", api.ClusterChange{ID: id, Force: true})
 }
 
-// Retire keeps the cluster away from Mesos for good, so that another dispatcher can have its framework. Unless force is
-// set, it is refused while the cluster is connected to Mesos.
+// Retire keeps the cluster away from Mesos until Reinstate is called, so that another dispatcher can have its framework.
+// Unless force is set, it is refused while the cluster is connected to Mesos.
 func (c *Client) Retire(ctx context.Context, force bool) (*api.Cluster, error) {
 	return c.clusterChange(ctx, "retire", api.ClusterChange{Force: force})
 }
@@ -73,7 +74,7 @@ func (c *Client) Pause(ctx context.Context) (*api.Cluster, error) {
 	return c.clusterChange(ctx, "pause", api.ClusterChange{})
 }
 
-// ResumePlan returns what a paused cluster would start and kill if it resumed. Kill drops a driver from it.
+// ResumePlan returns what a paused cluster would start and kill if it resumed. To keep a listed driver from starting, call Kill.
 func (c *Client) ResumePlan(ctx context.Context) (*api.ResumePlan, error) {
 	return fetch[api.ResumePlan](ctx, c, "/v1/cluster/resume")
 }
@@ -116,7 +117,8 @@ func (c *Client) clusterChange(ctx context.Context, name string, change api.Clus
 	return administer[api.Cluster](ctx, c, name, false, change)
 }
 
-// administer sends no idempotency key, so it does not retry a change that may have been executed.
+// administer posts change to a route below /v1/cluster. It sends no idempotency key,
+// so it does not retry a change that may have been executed.
 func administer[T any](ctx context.Context, c *Client, name string, readOnly bool, change api.ClusterChange) (*T, error) {
 	return post[T](ctx, c, &request{path: "/v1/cluster/" + name, readOnly: readOnly, extraTimeout: api.ClusterChangeLimit}, change)
 }
@@ -201,16 +203,20 @@ func (c *Client) Revoke(ctx context.Context, name string) (*api.Revocation, erro
 	return call[api.Revocation](ctx, c, &request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(name), key: NewKey()})
 }
 
-// Import takes over drivers of another dispatcher. It is safe to repeat, so it
-// retries after a lost response.
-//
-// Errors: *APIError, with Status 409 if the cluster has another framework; ErrUnavailable. Refused
-// drivers are not an error: check their outcomes.
-func (c *Client) Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
-	return post[api.ImportResponse](ctx, c, &request{path: "/v1/admin/import", key: NewKey()}, r)
+// GetJSON requests a path of the REST API for which Client has no method, and decodes the JSON of the response into out.
+func (c *Client) GetJSON(ctx context.Context, path string, out any) error {
+	return c.get(ctx, path, out)
 }
 
-// ImportRecord returns what the other dispatcher had stored when its drivers were imported.
-func (c *Client) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
-	return fetch[api.ImportRecord](ctx, c, "/v1/admin/import/record")
+// PostJSON is like GetJSON for a change. It sends in as JSON, with a new idempotency key, and retries after a lost response.
+func (c *Client) PostJSON(ctx context.Context, path string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return fmt.Errorf("client: %w", err)
+	}
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: path, key: NewKey(), body: body})
+	if err != nil {
+		return err
+	}
+	return a.decode(out)
 }

@@ -68,6 +68,10 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg}
 	for _, s := range cfg.Servers {
 		u, err := c.baseURL(s)
+		// Any entry may hold a part of a password, because lists of servers are split at commas.
+		if err != nil && strings.Contains(strings.Join(cfg.Servers, ","), "@") {
+			return nil, errors.New("client: each server must be host:port or a URL such as https://host/prefix, without a user or a password")
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -23,11 +23,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 // server sends its replies in order, and repeats the last one.
 type server struct {
@@ -153,7 +153,9 @@ func TestASubmissionIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
 }
 
 func TestServersAreTriedInTurnAndTheGoodOneIsRemembered(t *testing.T) {
-	down, leaderless, good := port.Addr(t), serve(t, noLeader), serve(t, accepted)
+	down := netutil.ReserveAddr(t)
+	leaderless := serve(t, noLeader)
+	good := serve(t, accepted)
 	c := connect(t, Config{Servers: []string{down, leaderless.URL, good.URL}})
 	for range 3 {
 		if _, err := c.Submit(context.Background(), api.CreateRequest{}, ""); err != nil {
@@ -177,7 +179,7 @@ func TestClusterPrefersANodeThatKnowsTheLeader(t *testing.T) {
 }
 
 func TestWithoutAServerTheErrorNamesThemAll(t *testing.T) {
-	a, b := port.Addr(t), port.Addr(t)
+	a, b := netutil.ReserveAddr(t), netutil.ReserveAddr(t)
 	_, err := connect(t, Config{Servers: []string{a, b}, RetryFor: -1}).Kill(context.Background(), "d-1", "")
 	if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) || !strings.Contains(err.Error(), a) || !strings.Contains(err.Error(), b) {
 		t.Errorf("got error %v, want only ErrUnavailable, naming %s and %s", err, a, b)
@@ -212,14 +214,15 @@ func TestMisdirectedRequestsAreNotRepeated(t *testing.T) {
 
 func TestAnUnknownOutcomeIsNotForgottenWhenTheNextServerIsDown(t *testing.T) {
 	s := serve(t, unknown)
-	_, err := connect(t, Config{Servers: []string{s.URL, port.Addr(t)}, RetryFor: -1}).Submit(context.Background(), api.CreateRequest{}, "k")
+	_, err := connect(t, Config{Servers: []string{s.URL, netutil.ReserveAddr(t)}, RetryFor: -1}).Submit(context.Background(),
+		api.CreateRequest{}, "k")
 	if !errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrUnavailable) {
 		t.Errorf("got error %v, want ErrOutcomeUnknown and ErrUnavailable", err)
 	}
 }
 
 func TestARestoreWithoutAnAnswerMayHaveBeenExecuted(t *testing.T) {
-	for rest, unknown := range map[string]bool{serve(t, hangUp).URL: true, "http://" + port.Addr(t): false} {
+	for rest, unknown := range map[string]bool{serve(t, hangUp).URL: true, "http://" + netutil.ReserveAddr(t): false} {
 		node := serve(t, ledBy(rest))
 		err := connect(t, Config{Servers: []string{node.URL}, RetryFor: -1}).RestoreSnapshot(t.Context(), strings.NewReader("archive"))
 		if errors.Is(err, ErrUnavailable) == unknown || errors.Is(err, ErrOutcomeUnknown) != unknown {
@@ -383,5 +386,15 @@ func TestTheCallersTLSConfigIsNotChanged(t *testing.T) {
 	defer c.Close()
 	if _, err := c.Cluster(t.Context()); err != nil || shared.NextProtos != nil {
 		t.Errorf("got %v and the protocols %q, want neither", err, shared.NextProtos)
+	}
+}
+
+func TestTheErrorForAServerWithAPasswordDoesNotShowIt(t *testing.T) {
+	for _, server := range []string{
+		"https://ann:hunter2@h", "ann:hunter2@h:7077", "htps://ann:hunter2@h", "https://ann:hunter2/x@h", "https://ann:hunter2,x@h",
+	} {
+		if _, err := New(Config{Servers: strings.Split(server, ",")}); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("New with %s = %v, want an error without the password", server, err)
+		}
 	}
 }

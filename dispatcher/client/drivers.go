@@ -273,7 +273,8 @@ func (c *Client) resubmit(ctx context.Context, id, query, key string) (*api.Resu
 	return out, nil
 }
 
-// isSkip reports whether a response says that a resubmission was skipped. That is worth no note if it is repeated: nothing was done.
+// isSkip reports whether a response says that a resubmission was skipped. Config.OnRepeated is not called for such a
+// response, because nothing was done.
 func isSkip(body []byte) bool {
 	var r api.Resubmission
 	return json.Unmarshal(body, &r) == nil && r.Skipped

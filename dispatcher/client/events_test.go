@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // streams responds to the n-th request for events with the n-th script; the
@@ -46,7 +46,7 @@ func frame(n int) string {
 func TestEventsResumeAfterADisconnect(t *testing.T) {
 	var seen []string
 	s := streams(t, &seen, ": changes from 7\n\n", frame(7)+frame(8)+"id: 9\nevent: dri", frame(9)+":\n\n"+frame(10))
-	c := connect(t, Config{Servers: []string{port.Addr(t), s.URL}})
+	c := connect(t, Config{Servers: []string{netutil.ReserveAddr(t), s.URL}})
 	want := uint64(7)
 	for e, err := range c.Events(context.Background(), FromNow) {
 		if err != nil || e.Change != want {
@@ -83,7 +83,7 @@ func TestEventsEndWithTheContextAndWithRefusals(t *testing.T) {
 			t.Errorf("ended with %v, want status 401", err)
 		}
 	}
-	for _, err := range connect(t, Config{Servers: []string{port.Addr(t)}, RetryFor: -1}).Events(context.Background(), 0) {
+	for _, err := range connect(t, Config{Servers: []string{netutil.ReserveAddr(t)}, RetryFor: -1}).Events(context.Background(), 0) {
 		if !errors.Is(err, ErrUnavailable) {
 			t.Errorf("ended with %v, want ErrUnavailable", err)
 		}

@@ -13,10 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -41,7 +41,7 @@ func TestEveryKindOfCallFailsOverToAWorkingNode(t *testing.T) {
 		}
 	}))
 	defer good.Close()
-	servers := []string{port.Addr(t)}
+	servers := []string{netutil.ReserveAddr(t)}
 	for _, bad := range []reply{full, noLeader, stranger, broken} {
 		servers = append(servers, serve(t, bad).URL)
 	}
@@ -71,7 +71,7 @@ func TestEveryKindOfCallFailsOverToAWorkingNode(t *testing.T) {
 }
 
 func TestAWrongTokenIsReportedOnceNoNodeAcceptsIt(t *testing.T) {
-	c := connect(t, Config{Servers: []string{serve(t, stranger).URL, port.Addr(t), serve(t, noLeader).URL}})
+	c := connect(t, Config{Servers: []string{serve(t, stranger).URL, netutil.ReserveAddr(t), serve(t, noLeader).URL}})
 	_, err := c.Get(t.Context(), "d-1")
 	var refused *APIError
 	if !errors.As(err, &refused) || refused.Status != 401 {
@@ -165,7 +165,7 @@ func TestLogsContinueWithoutALeader(t *testing.T) {
 	}))
 	defer s.Close()
 	var out bytes.Buffer
-	c := connect(t, Config{Servers: []string{port.Addr(t), s.URL, port.Addr(t)}, RetryFor: time.Second})
+	c := connect(t, Config{Servers: []string{netutil.ReserveAddr(t), s.URL, netutil.ReserveAddr(t)}, RetryFor: time.Second})
 	err := c.Logs(t.Context(), &out, "d-1", LogOptions{Attempt: 1, Follow: true})
 	if err != nil || out.String() != "first and last" {
 		t.Errorf("got %q, %v, want %q", &out, err, "first and last")
@@ -173,13 +173,13 @@ func TestLogsContinueWithoutALeader(t *testing.T) {
 }
 
 func TestAFeatureThatTheClusterLacksIsNotBlamedOnMissingServers(t *testing.T) {
-	state := statefixture.New()
-	held := &fsm.Node{Id: "n1", CommandVersion: 9, Warnings: []string{hold.WarningPrefix}}
-	state.Apply(fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: held})
-	for _, blockers := range []hold.Blockers{{}, hold.BlockersOf(10, state.State, []raftstore.Member{{ID: "n1"}})} {
+	state := fake.NewState()
+	held := &fsm.Node{Id: "n1", CommandVersion: 9, Warnings: []string{propose.HoldWarningPrefix}}
+	state.Apply(fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: held})
+	for _, blockers := range []propose.Blockers{{}, propose.BlockersOf(10, state.State, []raftstore.Member{{ID: "n1"}})} {
 		message := blockers.Refusal("for weights")
 		refusal := reply{503, `{"action":"ErrorResponse","code":"needs_upgrade","message":"` + message + `","outcome":"not_executed"}`}
-		c := connect(t, Config{Servers: []string{port.Addr(t), serve(t, refusal).URL}, RetryFor: -1})
+		c := connect(t, Config{Servers: []string{netutil.ReserveAddr(t), serve(t, refusal).URL}, RetryFor: -1})
 		_, err := c.SetQuota(t.Context(), api.QuotaChange{Queue: "etl"})
 		assert.ErrorIs(t, "the error", err, ErrUnavailable)
 		if !strings.HasPrefix(err.Error(), message) {

@@ -9,11 +9,11 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
 )
 
 // This file sends requests. Client.do makes attempts at one server after another, in the order that a failover chooses.
@@ -71,7 +71,7 @@ func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 	return c.untilAccepted(ctx, func(server string) *attempt { return c.attempt(ctx, r, server) })
 }
 
-// untilAccepted is do for any way to make an attempt.
+// untilAccepted is like do, but calls try to make each attempt.
 func (c *Client) untilAccepted(ctx context.Context, try func(server string) *attempt) (*attempt, error) {
 	maybeExecuted := false
 	for fo := c.newFailover(); ; {
@@ -117,7 +117,7 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 	}
 	defer resp.Body.Close()
 	if r.out != nil && resp.StatusCode == http.StatusOK {
-		if err := checksummed.Copy(r.out, resp.Body); err != nil { // a retry would append to what has been written
+		if err := httpclient.CopyChecksummed(r.out, resp.Body); err != nil { // a retry would append to what has been written
 			a.err = fmt.Errorf("%s: the archive is incomplete: %w", server, err)
 		}
 		return a
@@ -238,7 +238,23 @@ func (a *attempt) decode(out any) error {
 		return fmt.Errorf("client: reply of %s cannot be read: %w", a.server, err)
 	}
 	if a.repeated {
-		return json.Unmarshal([]byte(`{"repeated": true}`), out)
+		setRepeated(out)
 	}
 	return nil
+}
+
+// setRepeated sets the field Repeated of the struct that out points to. It leaves other values alone, because callers of
+// PostJSON may pass any type.
+func setRepeated(out any) {
+	v := reflect.ValueOf(out).Elem()
+	if v.Kind() != reflect.Struct {
+		return
+	}
+	field, found := v.Type().FieldByName("Repeated")
+	if !found || field.Type.Kind() != reflect.Bool {
+		return
+	}
+	if repeated, err := v.FieldByIndexErr(field.Index); err == nil { // it fails at an embedded nil pointer
+		repeated.SetBool(true)
+	}
 }

@@ -37,7 +37,11 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 	submit := func(key string) func(*Client) string {
 		return func(c *Client) string { return outcome(c.Submit(ctx, job, key)) }
 	}
-	record := func(c *Client) string { return outcome(c.ImportRecord(ctx)) }
+	record := func(c *Client) string {
+		var got json.RawMessage
+		err := c.GetJSON(ctx, "/v1/admin/import/record", &got)
+		return outcome(got, err)
+	}
 	for name, c := range map[string]struct {
 		call  func(*Client) string
 		steps []step
@@ -89,6 +93,13 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 			func(c *Client) string { return outcome(c.ResetFramework(ctx)) },
 			[]step{uncertain("POST a/v1/cluster/reset-framework")}, "unknown: true",
 		},
+		"a replayed response to PostJSON is whole": {
+			func(c *Client) string {
+				var got api.SubmissionResponse
+				return outcome(&got, c.PostJSON(ctx, create, job, &got))
+			},
+			[]step{uncertain("POST a" + create), success("POST b"+create, accepted.body, "Idempotency-Replayed", "true")}, "d-1",
+		},
 		"the record is forbidden": {
 			record, []step{refuses("GET a/v1/admin/import/record", 403, "denied"), refuses("GET b/v1/admin/import/record", 403, "denied")}, "denied",
 		},
@@ -127,6 +138,32 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 			assert.Contains(t, c.call(client), c.want)
 		})
 	}
+}
+
+func TestPostJSONDecodesAReplayedResponseIntoAnyType(t *testing.T) {
+	const body = `{"id":"d-1"}`
+	type withText struct {
+		ID       string `json:"id"`
+		Repeated string `json:"repeated,omitempty"`
+	}
+	type withPointer struct {
+		*api.SubmissionResponse
+		ID string `json:"id"`
+	}
+	for _, out := range []any{new(json.RawMessage), new(any), new(map[string]string), new(map[string]any), new(withText), new(withPointer)} {
+		t.Run(fmt.Sprintf("%T", out), func(t *testing.T) {
+			c, _ := scripted(t, Config{RetryFor: -1}, uncertain("POST a/v1/x"), success("POST b/v1/x", body, "Idempotency-Replayed", "true"))
+			assert.NoError(t, c.PostJSON(t.Context(), "/v1/x", nil, out))
+			assert.Equal(t, "the response", string(assert.Must(json.Marshal(out))), body)
+		})
+	}
+}
+
+func TestPostJSONMarksAReplayedResponseAsRepeated(t *testing.T) {
+	c, _ := scripted(t, Config{}, success("POST a/v1/x", accepted.body, "Idempotency-Replayed", "true"))
+	var got api.SubmissionResponse
+	assert.NoError(t, c.PostJSON(t.Context(), "/v1/x", nil, &got))
+	assert.Equal(t, "Repeated", got.Repeated, true)
 }
 
 func TestExcludingHostsDoesNotGiveUpTheExecutors(t *testing.T) {

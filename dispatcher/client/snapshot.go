@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 )
 
 // This file saves and restores snapshots. They are streamed, and go to the leader's own address. Behind a proxy, a request
@@ -31,8 +31,9 @@ func (c *Client) SaveSnapshotWithFiles(ctx context.Context, w io.Writer) error {
 	return c.transfer(ctx, &request{method: http.MethodGet, path: "/v1/cluster/snapshot?files=true", out: w}, nil)
 }
 
-// RestoreSnapshot replaces the complete state with an archive. Drivers that are not in the archive are forgotten, but their
-// tasks continue in Mesos. If a node declines, the request is repeated only if r can be read again, as a file can.
+// RestoreSnapshot replaces the complete state with an archive. Drivers that are not in the archive are forgotten, and their
+// tasks keep running while the cluster is paused; see ResumePlan. If a node declines, the request is repeated only if r can be
+// read again, as a file can.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	return c.transfer(ctx, &request{method: http.MethodPost, path: "/v1/cluster/restore", size: -1}, r)
 }
@@ -46,7 +47,7 @@ func (c *Client) RestoreAllowingUnpaused(ctx context.Context, r io.Reader) error
 
 // transfer sends r to the leader, with the archive in, which is nil for a download.
 func (c *Client) transfer(ctx context.Context, r *request, in io.Reader) error {
-	header := http.Header{"Accept": {checksummed.MediaType}}
+	header := http.Header{"Accept": {httpclient.ChecksummedType}}
 	maps.Copy(header, r.header)
 	r.extraTimeout, r.header = snapshotTimeout, header
 	body, repeatable := rewindable(in)
@@ -71,7 +72,7 @@ func (c *Client) transfer(ctx context.Context, r *request, in io.Reader) error {
 	return err
 }
 
-// findLeader asks a server which member leads. The attempt fails unless it knows.
+// findLeader asks a server which member leads. The returned attempt has an error if the server does not know.
 func (c *Client) findLeader(ctx context.Context, server string) (api.ClusterNode, *attempt) {
 	var cluster api.Cluster
 	a := c.attempt(ctx, &request{method: http.MethodGet, path: "/v1/cluster"}, server)

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 var (
@@ -35,7 +35,7 @@ func TestSavingASnapshotWaitsForTheNextLeader(t *testing.T) {
 		"no leader":              electing,
 		"leader stepped down":    ledBy(serve(t, noLeader).URL),
 		"leader lost its quorum": ledBy(serve(t, unknown).URL),
-		"leader is dead":         ledBy("http://" + port.Addr(t)),
+		"leader is dead":         ledBy("http://" + netutil.ReserveAddr(t)),
 		"leader dies":            ledBy(serve(t, hangUp).URL),
 	} {
 		node := serve(t, first, ledBy(serve(t, archive).URL))
@@ -61,9 +61,9 @@ func TestARestoreIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
 		stream bool // the archive can be read only once
 		want   error
 	}{
-		"leader is dead":          {first: ledBy("http://" + port.Addr(t))},
+		"leader is dead":          {first: ledBy("http://" + netutil.ReserveAddr(t))},
 		"stream without a leader": {first: electing, stream: true},
-		"stream to a dead leader": {first: ledBy("http://" + port.Addr(t)), stream: true},
+		"stream to a dead leader": {first: ledBy("http://" + netutil.ReserveAddr(t)), stream: true},
 		"outcome unknown":         {first: ledBy(serve(t, unknown).URL), want: ErrOutcomeUnknown},
 		"no response":             {first: ledBy(serve(t, hangUp).URL), want: ErrOutcomeUnknown},
 		"bad archive":             {first: ledBy(serve(t, reply{409, `{"message":"damaged"}`}).URL), want: ErrConflict},

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -63,14 +64,22 @@ type Config struct {
 	PublicHost string
 
 	// TLS enables HTTPS for the REST API and the web pages. Raft.TLS is for the other nodes.
-	TLS rest.TLSConfig
+	TLS TLSConfig
 	// Auth determines who may do what.
-	Auth rest.AuthConfig
+	Auth AuthConfig
 
 	// Network replaces TCP for the HTTP ports and the connections to Mesos, as Raft.Transport does for the log. Its addresses
 	// are host:port. Package nodetest sets it for a test in virtual time.
 	Network raftstore.Transport
 }
+
+// TLSConfig names the PEM files of an HTTPS server: CertFile and KeyFile, and optionally ClientCAFile for client certificates.
+type TLSConfig = rest.TLSConfig
+
+// AuthConfig determines who may do what. Its fields correspond to the flags of "ha-dispatcher serve" that docs/security.md
+// describes: TokenFile, MetricsTokenFile, CertificateRoles, AnonymousReads, HostNames, AllowedNetworks, TrustedNetworks,
+// AllowUnauthenticated and AllowPlainHTTP.
+type AuthConfig = rest.AuthConfig
 
 // complete fills in the defaults, checks c, and converts it to the configuration that "ha-dispatcher serve" would use.
 // It joins the errors of independent checks, so that the caller can correct several fields at once.
@@ -158,12 +167,12 @@ func (c *Config) checkRaftAddrs(alone bool) error {
 		}
 	}
 	switch {
-	case err != nil || rest.IsLoopback(host):
+	case err != nil || netutil.IsLoopback(host):
 		return err
 	case r.TLS == nil && !r.AllowPlaintext:
 		return fmt.Errorf("node: the Raft address %s can be reached from other machines, and anyone who reaches it can write to the log: "+
 			"set Config.Raft.TLS, or allow it explicitly (Config.Raft.AllowPlaintext)", r.BindAddr)
-	case !alone && rest.IsLoopback(c.PublicHost):
+	case !alone && netutil.IsLoopback(c.PublicHost):
 		return fmt.Errorf("node: other machines cannot reach this node as %s: set Config.RESTAddr or Config.PublicHost", c.PublicHost)
 	}
 	return nil

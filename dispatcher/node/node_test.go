@@ -21,13 +21,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 var driver = api.CreateRequest{SparkProperties: map[string]string{
 	"spark.app.name": "d", "spark.mesos.dispatcher.command": "true", "spark.db.password": "hunter2",
@@ -70,7 +70,7 @@ func TestANodeKeepsItsDriversAndHidesTheirSecrets(t *testing.T) {
 	assert.NotContains(t, shown, "hunter2")
 	assert.Contains(t, shown, "spark.db.password")
 	assert.Must(c.Apps(t.Context()))
-	wait.Until(t, "all command sets", func() bool { return n.Store().Status().MinVersion == fsm.CommandVersion })
+	testutil.WaitUntil(t, "all command sets", func() bool { return n.Store().Status().MinVersion == fsm.CommandVersion })
 	if len(assert.Must(registry.Gather())) == 0 {
 		t.Error("the program's registry has no metrics")
 	}

@@ -1,5 +1,6 @@
 # Prometheus alerts for ha-dispatcher. They expect scrape jobs whose names begin with "ha-dispatcher", and that target
 # every node's web UI port. Clusters must differ in their job or in a "cluster" label. See docs/operations.md#health.
+# The job of a service on the library is named "ha-dispatcher-" and more, and targets its HTTP port. See docs/library/services.md#metrics.
 groups:
   - name: ha-dispatcher
     rules:
@@ -22,9 +23,10 @@ groups:
           summary: The cluster has no leader and is rejecting submissions.
           description: Running drivers are not affected. Run 'ha-dispatcher cluster health', and restart the nodes that are down.
       - alert: HaDispatcherNotSubscribed
-        # It stays silent if there is a leader that Prometheus cannot scrape.
+        # It stays silent if there is a leader that Prometheus cannot scrape. Only a service has the metric of timers.
         expr: |
-          max by (job, cluster) (ha_dispatcher_mesos_subscribed{job=~"ha-dispatcher.*"} or 0 * ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"}) < 1
+          max by (job, cluster) (ha_dispatcher_mesos_subscribed{job=~"ha-dispatcher.*"}
+              or 0 * ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"} unless on (job, cluster) ha_dispatcher_raftstore_timers) < 1
             unless max by (job, cluster) (ha_dispatcher_cluster_has_leader) > max by (job, cluster) (ha_dispatcher_raftstore_leader)
         for: 1m
         labels: {severity: critical}
@@ -306,3 +308,103 @@ groups:
         annotations:
           summary: "Tokens that are in use expire soon or have just expired: {{ $value }}."
           description: Run 'ha-dispatcher cluster health' with the operate role to see which. Replace them, and then revoke them.
+  - name: ha-dispatcher-service
+    rules:
+      - alert: HaServiceInternalErrors
+        expr: |
+          sum by (job, cluster, route) (increase(ha_dispatcher_raftstore_route_refusals_total{job=~"ha-dispatcher.*",code="internal"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Requests to the route {{ $labels.route }} have failed with an internal error.
+          description: Look for a panic in the nodes' logs, and for a result that JSON cannot hold.
+      - alert: HaServiceUnavailable
+        # An election or a restart causes a few such errors.
+        expr: |
+          sum by (job, cluster) (rate(ha_dispatcher_raftstore_route_refusals_total{job=~"ha-dispatcher.*",code="unavailable"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The service keeps answering that it is unavailable.
+          description: Run the service's 'cluster status'.
+      - alert: HaServiceKeyBudgetLow
+        expr: |
+          max by (job, cluster) (ha_dispatcher_raftstore_key_budget_used_ratio{job=~"ha-dispatcher.*"}) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 80% of the budget for idempotency keys is used.
+          description: Once it is used up, new keys are refused. Raise Config.MaxKeys, or lower Config.KeyRetention.
+      - alert: HaServiceKeysDropped
+        # A node counts these again when it replays its log, so one that has just started is ignored.
+        expr: |
+          max by (job, cluster) (increase(ha_dispatcher_raftstore_keys_dropped_total{job=~"ha-dispatcher.*"}[15m])
+            unless on (job, cluster, instance) time() - process_start_time_seconds < 1800) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Idempotency keys were forgotten early, so a retry may be executed again.
+          description: Upgrade all members from 0.9.0.
+      - alert: HaServicePaused
+        expr: |
+          max by (job, cluster) (ha_dispatcher_raftstore_paused{job=~"ha-dispatcher.*"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The service is paused, so its outboxes deliver nothing.
+          description: Review the messages with the service's 'cluster resume'.
+      - alert: HaServiceTimersOverdue
+        # A node that is behind has overdue timers that the others have fired.
+        expr: |
+          min by (job, cluster) (ha_dispatcher_raftstore_timers_overdue_seconds{job=~"ha-dispatcher.*"}) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Timers do not fire on time.
+          description: Run the service's 'cluster status', and look for a kind that is slow.
+      - alert: HaServiceTimersRefused
+        # A node counts these again when it replays its log, so one that has just started is ignored.
+        expr: |
+          max by (job, cluster) (increase(ha_dispatcher_raftstore_timers_refused_total{job=~"ha-dispatcher.*"}[15m])
+            unless on (job, cluster, instance) time() - process_start_time_seconds < 1800) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Apply has returned an error for the command of a timer.
+          description: The timer does not fire again. The leader's log has the error.
+      - alert: HaServiceWatchersBehind
+        expr: |
+          sum by (job, cluster) (rate(ha_dispatcher_raftstore_watchers_behind_total{job=~"ha-dispatcher.*"}[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Watchers keep falling too far behind.
+          description: They must read the state again each time. Look for slow clients.
+      - alert: HaServiceDeliveriesFail
+        expr: |
+          max by (job, cluster, outbox) (ha_dispatcher_raftstore_outbox_failing_keys{job=~"ha-dispatcher.*"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Deliveries of the outbox {{ $labels.outbox }} keep failing.
+          description: Check its receiver. The leader's log has the errors.
+      - alert: HaServiceMessagesHeld
+        expr: |
+          max by (job, cluster, outbox) (ha_dispatcher_raftstore_outbox_held_messages{job=~"ha-dispatcher.*"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The outbox {{ $labels.outbox }} has messages that are not tried again.
+          description: The service's 'cluster status' names them. Drop them, or remove the cause and run 'cluster pause' and 'cluster resume'.
+      - alert: HaServiceDeliveriesStuck
+        expr: |
+          max by (job, cluster, instance, outbox) (ha_dispatcher_raftstore_outbox_stuck_deliveries{job=~"ha-dispatcher.*"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A delivery of the outbox {{ $labels.outbox }} is stuck on {{ $labels.instance }}.
+          description: It ignores the end of its context. Restart the node, and correct the function that delivers.
+      - alert: HaServiceKindsDisabled
+        expr: max by (job, cluster) (ha_dispatcher_raftstore_disabled_kinds{job=~"ha-dispatcher.*"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Kinds are switched off, so their commands are refused and their timers wait.
+          description: The service's 'cluster status' names them. Once they are repaired, run 'cluster enable'.

@@ -616,3 +616,141 @@ tests:
       - {series: 'ha_dispatcher_raftstore_applied_index{job="ha-dispatcher",instance="n2"}', values: 100x10}
     alert_rule_test:
       - {eval_time: 10m, alertname: HaDispatcherGuaranteeNotKept}
+  - name: one service has every problem, and another only what passes, such as an election and a restart
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="ha-dispatcher-sick",instance="n1"}', values: 0x40}
+      - {series: 'process_start_time_seconds{job="ha-dispatcher-well",instance="n1"}', values: 0x35 2130x4}
+      - {series: 'ha_dispatcher_raftstore_route_refusals_total{job="ha-dispatcher-well",instance="n1",route="add",code="rejected"}', values: 0+9x40}
+      - {series: 'ha_dispatcher_raftstore_timers_overdue_seconds{job="ha-dispatcher-well",instance="n2"}', values: 0+60x40}
+      - {series: 'ha_dispatcher_raftstore_route_refusals_total{job="ha-dispatcher-sick",instance="n1",route="add",code="internal"}', values: 0x35 1x5}
+      - {series: 'ha_dispatcher_raftstore_route_refusals_total{job="ha-dispatcher-well",instance="n1",route="add",code="internal"}', values: 0x40}
+      - {series: 'ha_dispatcher_raftstore_route_refusals_total{job="ha-dispatcher-sick",instance="n1",route="add",code="unavailable"}', values: 0+5x40}
+      - {series: 'ha_dispatcher_raftstore_route_refusals_total{job="ha-dispatcher-well",instance="n1",route="add",code="unavailable"}', values: 0x37 9x2}
+      - {series: 'ha_dispatcher_raftstore_key_budget_used_ratio{job="ha-dispatcher-sick",instance="n1"}', values: 0.9x40}
+      - {series: 'ha_dispatcher_raftstore_key_budget_used_ratio{job="ha-dispatcher-well",instance="n1"}', values: 0.7x40}
+      - {series: 'ha_dispatcher_raftstore_keys_dropped_total{job="ha-dispatcher-sick",instance="n1"}', values: 0x35 1x5}
+      - {series: 'ha_dispatcher_raftstore_keys_dropped_total{job="ha-dispatcher-well",instance="n1"}', values: 3x35 0 3x3}
+      - {series: 'ha_dispatcher_raftstore_paused{job="ha-dispatcher-sick",instance="n1"}', values: 1x40}
+      - {series: 'ha_dispatcher_raftstore_paused{job="ha-dispatcher-well",instance="n1"}', values: 0x30 1x9}
+      - {series: 'ha_dispatcher_raftstore_timers_overdue_seconds{job="ha-dispatcher-sick",instance="n1"}', values: 0+60x40}
+      - {series: 'ha_dispatcher_raftstore_timers_overdue_seconds{job="ha-dispatcher-well",instance="n1"}', values: 1x40}
+      - {series: 'ha_dispatcher_raftstore_timers_refused_total{job="ha-dispatcher-sick",instance="n1"}', values: 0x35 1x5}
+      - {series: 'ha_dispatcher_raftstore_timers_refused_total{job="ha-dispatcher-well",instance="n1"}', values: 3x35 0 3x3}
+      - {series: 'ha_dispatcher_raftstore_watchers_behind_total{job="ha-dispatcher-sick",instance="n1"}', values: 0+1x40}
+      - {series: 'ha_dispatcher_raftstore_watchers_behind_total{job="ha-dispatcher-well",instance="n1"}', values: 0x35 9x4}
+      - {series: 'ha_dispatcher_raftstore_outbox_failing_keys{job="ha-dispatcher-sick",instance="n1",outbox="mail"}', values: 2x40}
+      - {series: 'ha_dispatcher_raftstore_outbox_failing_keys{job="ha-dispatcher-well",instance="n1",outbox="mail"}', values: 0x35 2x4}
+      - {series: 'ha_dispatcher_raftstore_outbox_held_messages{job="ha-dispatcher-sick",instance="n1",outbox="mail"}', values: 1x40}
+      - {series: 'ha_dispatcher_raftstore_outbox_held_messages{job="ha-dispatcher-well",instance="n1",outbox="mail"}', values: 0x40}
+      - {series: 'ha_dispatcher_raftstore_outbox_stuck_deliveries{job="ha-dispatcher-sick",instance="n1",outbox="mail"}', values: 1x40}
+      - {series: 'ha_dispatcher_raftstore_outbox_stuck_deliveries{job="ha-dispatcher-well",instance="n1",outbox="mail"}', values: 0x40}
+      - {series: 'ha_dispatcher_raftstore_disabled_kinds{job="ha-dispatcher-sick",instance="n1"}', values: 1x40}
+      - {series: 'ha_dispatcher_raftstore_disabled_kinds{job="ha-dispatcher-well",instance="n1"}', values: 0x40}
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: HaServiceKindsDisabled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: Kinds are switched off, so their commands are refused and their timers wait.
+              description: The service's 'cluster status' names them. Once they are repaired, run 'cluster enable'.
+      - eval_time: 40m
+        alertname: HaServiceInternalErrors
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick, route: add}
+            exp_annotations:
+              summary: Requests to the route add have failed with an internal error.
+              description: Look for a panic in the nodes' logs, and for a result that JSON cannot hold.
+      - eval_time: 40m
+        alertname: HaServiceUnavailable
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: The service keeps answering that it is unavailable.
+              description: Run the service's 'cluster status'.
+      - eval_time: 40m
+        alertname: HaServiceKeyBudgetLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: Over 80% of the budget for idempotency keys is used.
+              description: Once it is used up, new keys are refused. Raise Config.MaxKeys, or lower Config.KeyRetention.
+      - eval_time: 40m
+        alertname: HaServiceKeysDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: Idempotency keys were forgotten early, so a retry may be executed again.
+              description: Upgrade all members from 0.9.0.
+      - eval_time: 40m
+        alertname: HaServicePaused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: The service is paused, so its outboxes deliver nothing.
+              description: Review the messages with the service's 'cluster resume'.
+      - eval_time: 40m
+        alertname: HaServiceTimersOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: Timers do not fire on time.
+              description: Run the service's 'cluster status', and look for a kind that is slow.
+      - eval_time: 40m
+        alertname: HaServiceTimersRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: Apply has returned an error for the command of a timer.
+              description: The timer does not fire again. The leader's log has the error.
+      - eval_time: 40m
+        alertname: HaServiceWatchersBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick}
+            exp_annotations:
+              summary: Watchers keep falling too far behind.
+              description: They must read the state again each time. Look for slow clients.
+      - eval_time: 40m
+        alertname: HaServiceDeliveriesFail
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick, outbox: mail}
+            exp_annotations:
+              summary: Deliveries of the outbox mail keep failing.
+              description: Check its receiver. The leader's log has the errors.
+      - eval_time: 40m
+        alertname: HaServiceMessagesHeld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick, outbox: mail}
+            exp_annotations:
+              summary: The outbox mail has messages that are not tried again.
+              description: The service's 'cluster status' names them. Drop them, or remove the cause and run 'cluster pause' and 'cluster resume'.
+      - eval_time: 40m
+        alertname: HaServiceDeliveriesStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher-sick, instance: n1, outbox: mail}
+            exp_annotations:
+              summary: A delivery of the outbox mail is stuck on n1.
+              description: It ignores the end of its context. Restart the node, and correct the function that delivers.
+  - name: a healthy service has no alert, although it has no Mesos
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ha-dispatcher-ledger",instance="n1"}', values: 1x20}
+      - {series: 'process_start_time_seconds{job="ha-dispatcher-ledger",instance="n1"}', values: 0x20}
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher-ledger",instance="n1"}', values: 1x20}
+      - {series: 'ha_dispatcher_raftstore_applied_index{job="ha-dispatcher-ledger",instance="n1"}', values: 0+9x20}
+      - {series: 'ha_dispatcher_raftstore_verified_timestamp_seconds{job="ha-dispatcher-ledger",instance="n1"}', values: 0+60x20}
+      - {series: 'ha_dispatcher_raftstore_timers{job="ha-dispatcher-ledger",instance="n1"}', values: 0x20}
+      - {series: 'ha_dispatcher_cluster_member_healthy{job="ha-dispatcher-ledger",instance="n1",member="n1"}', values: 1x20}
+    promql_expr_test:
+      - {eval_time: 20m, expr: ALERTS, exp_samples: []}
+  - name: a service does not hide a dispatcher that has never subscribed, which has no alert of a service
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher",instance="n1"}', values: 1x20}
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher-ledger",instance="n1"}', values: 1x20}
+      - {series: 'ha_dispatcher_raftstore_timers{job="ha-dispatcher-ledger",instance="n1"}', values: 0x20}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname, job) (ALERTS)
+        exp_samples: [{labels: '{alertname="HaDispatcherNotSubscribed",job="ha-dispatcher"}', value: 1}]

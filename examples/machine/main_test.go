@@ -8,11 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -23,48 +22,33 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestTheDocumentsShowThisProgram(t *testing.T) {
+func TestTheManualShowsThisProgram(t *testing.T) {
 	program, err := os.ReadFile("main.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/library/commands.md")
+	page, err := os.ReadFile("../../docs/library/embedding.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, shown, _ := strings.Cut(string(page), "```go\n")
+	_, shown, _ := strings.Cut(string(page), "(../../examples/machine/main.go)")
+	_, shown, _ = strings.Cut(shown, "```go\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	if shown == "" || !strings.Contains(string(program), shown) {
-		t.Errorf("docs/library/commands.md shows %q, want an excerpt of main.go", shown)
-	}
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	excerpts := strings.Split(string(readme), "```go\n")[1:]
-	if len(excerpts) == 0 {
-		t.Error("the README has no program")
-	}
-	for _, excerpt := range excerpts {
-		excerpt, _, _ = strings.Cut(excerpt, "```")
-		for line := range strings.Lines(excerpt) {
-			if !strings.Contains(string(program), line) {
-				t.Errorf("the README shows a line that is not in main.go: %s", line)
-			}
-		}
+		t.Errorf("docs/library/embedding.md shows %q, want an excerpt of main.go", shown)
 	}
 }
 
 type node struct {
 	*exec.Cmd
 	in       io.WriteCloser
-	out, log logbuffer.Buffer
+	out, log testutil.LogBuffer
 }
 
 // starter returns a function that starts a node of one cluster with a program.
 func starter(t *testing.T) func(program, id string) *node {
 	dir := t.TempDir()
-	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", port.Addr(t), port.Addr(t), port.Addr(t))
+	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", netutil.ReserveAddr(t), netutil.ReserveAddr(t), netutil.ReserveAddr(t))
 	return func(program, id string) *node {
 		n := &node{Cmd: exec.Command(program, "-id", id, "-peers", peers)}
 		n.Dir, n.Env = dir, append(os.Environ(), "MACHINE_NODE=1")
@@ -84,7 +68,7 @@ func starter(t *testing.T) func(program, id string) *node {
 func (n *node) ask(t *testing.T, command, want string) {
 	t.Helper()
 	fmt.Fprintln(n.in, command)
-	wait.Until(t, command+" to give "+want, func() bool { return strings.HasSuffix(n.out.String(), want+"\n") })
+	testutil.WaitUntil(t, command+" to give "+want, func() bool { return strings.HasSuffix(n.out.String(), want+"\n") })
 }
 
 // Each node in turn is stopped and upgraded, and then each goes back. All give the same answers throughout.
@@ -115,7 +99,7 @@ func TestTheClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 	nodes["n3"].ask(t, "visits -4", "0 a counter must not become negative")
 
 	leader := ""
-	wait.Until(t, "a leader", func() bool {
+	testutil.WaitUntil(t, "a leader", func() bool {
 		for id, n := range nodes {
 			if n.log.Contains("raftstore: leading") {
 				leader = id

@@ -20,7 +20,8 @@ func TestLogTimeContinuesFromTheFirstLeadersClock(t *testing.T) {
 		first, second := node(0), node(time.Hour)
 		index := uint64(0)
 		write := func(leader Machine) {
-			data, err := fsm.Encode(fsm.NumberSetPolicy, fsm.Stamp{TimeMs: time.Now().UnixMilli(), RequestID: fsm.RequestID(uuid.New())}, &fsmpb.Policy{DedupWindow: 1})
+			data, err := fsm.Encode(fsmpb.NumberSetPolicy,
+				fsm.Stamp{TimeMs: time.Now().UnixMilli(), RequestID: fsm.RequestID(uuid.New())}, &fsmpb.Policy{DedupWindow: 1})
 			if err != nil {
 				t.Fatal(err)
 			}

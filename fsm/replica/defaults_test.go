@@ -18,7 +18,7 @@ import (
 
 const proposedMs = 1_700_000_000_000
 
-func command(t *testing.T, n fsm.Number, body proto.Message) []byte {
+func command(t *testing.T, n fsmpb.Number, body proto.Message) []byte {
 	t.Helper()
 	data, err := fsm.Encode(n, fsm.Stamp{TimeMs: proposedMs, RequestID: fsm.RequestID(uuid.New())}, body)
 	if err != nil {
@@ -49,10 +49,10 @@ func TestAClusterIsUpgradedNodeByNode(t *testing.T) {
 	var version atomic.Uint32
 	version.Store(commandset.Oldest)
 	c := storetest.New(t, bareMachine, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Version = version.Load() }})
-	c.Leader().Propose(command(t, fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+	c.Leader().Propose(command(t, fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
 	version.Store(0)
 	for _, n := range c.Nodes {
-		c.Leader().Propose(command(t, fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
+		c.Leader().Propose(command(t, fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
 		c.Same()
 		if got := c.Leader().Store().Status().MinVersion; got != commandset.Oldest {
 			t.Fatalf("command set %d before %s is upgraded, want %d", got, n.ID, commandset.Oldest)
@@ -62,7 +62,7 @@ func TestAClusterIsUpgradedNodeByNode(t *testing.T) {
 	}
 	last := c.Nodes[len(c.Nodes)-1]
 	c.Until("the newest command set", func() bool { return last.Store().Status().MinVersion == fsm.CommandVersion })
-	c.Leader().Propose(command(t, fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
+	c.Leader().Propose(command(t, fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
 	c.Same()
 
 	last.Stop()
@@ -78,7 +78,7 @@ func TestAClusterIsUpgradedNodeByNode(t *testing.T) {
 func TestAMachineWithoutClockStampsTheTimeOfTheCommand(t *testing.T) {
 	for version, want := range map[uint32]*fsmpb.Command{1: {}, fsm.CommandVersion: {ClockMs: proposedMs, CommandSet: fsm.CommandVersion}} {
 		var got fsmpb.Command
-		err := proto.Unmarshal(bareMachine().Stamp(command(t, fsm.NumberSetPolicy, fsm.DefaultPolicy()), version), &got)
+		err := proto.Unmarshal(bareMachine().Stamp(command(t, fsmpb.NumberSetPolicy, fsm.DefaultPolicy()), version), &got)
 		if err != nil || got.ClockMs != want.ClockMs || got.CommandSet != want.CommandSet {
 			t.Errorf("version %d: log time %d, command set %d (%v); want %d and %d",
 				version, got.ClockMs, got.CommandSet, err, want.ClockMs, want.CommandSet)

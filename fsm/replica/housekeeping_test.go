@@ -16,7 +16,7 @@ import (
 )
 
 func TestAFounderThatHasOnlyKeptHouseYieldsToItsOldMembers(t *testing.T) {
-	for number, yields := range map[fsm.Number]bool{fsm.NumberRegisterApp: true, fsm.NumberLaunchExecutors: false} {
+	for number, yields := range map[fsmpb.Number]bool{fsmpb.NumberRegisterApp: true, fsmpb.NumberLaunchExecutors: false} {
 		synctest.Test(t, func(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(time.Minute) })
 			machine := func() replica.Machine { return replica.Machine{State: fsm.New()} }
@@ -40,7 +40,7 @@ func TestAFounderThatHasOnlyKeptHouseYieldsToItsOldMembers(t *testing.T) {
 			old.Nodes[1].Start()
 			time.Sleep(3 * time.Second)
 			if why := founder.Status().Waiting; (why != "") != yields {
-				t.Errorf("after %q, it waits for %q", number.Name(), why)
+				t.Errorf("after %q, it waits for %q", fsm.CommandName(number), why)
 			}
 		})
 	}
@@ -48,17 +48,28 @@ func TestAFounderThatHasOnlyKeptHouseYieldsToItsOldMembers(t *testing.T) {
 
 func TestNeitherADueScheduleNorARefusedSubmissionIsWork(t *testing.T) {
 	m := replica.Machine{State: fsm.New()}
-	command := func(n fsm.Number, message proto.Message) []byte {
+	command := func(n fsmpb.Number, message proto.Message) []byte {
 		body, _ := proto.Marshal(message)
 		data, _ := proto.Marshal(&fsmpb.Command{Number: uint32(n), RequestId: []byte("0123456789abcdef"), TimeMs: 1, Body: body})
 		return data
 	}
-	if !m.IsHousekeeping(command(fsm.NumberAdvanceSchedule, nil)) {
+	if !m.Traits().IsHousekeeping(command(fsmpb.NumberAdvanceSchedule, nil)) {
 		t.Error("a due schedule counts as work")
 	}
-	m.Apply(raftstore.Entry{Index: 1, Data: command(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true})})
-	if !m.IsHousekeeping(command(fsm.NumberSubmitDriver, nil)) {
+	m.Apply(raftstore.Entry{Index: 1, Data: command(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true})})
+	if !m.Traits().IsHousekeeping(command(fsmpb.NumberSubmitDriver, nil)) {
 		t.Error("a submission to a retired cluster counts as work")
+	}
+}
+
+// An idle leader deletes the exclusions that have expired, so that says nothing about whether a cluster is in use.
+func TestOnlyAnOperatorsChangeToAnAgentIsWork(t *testing.T) {
+	isHousekeeping := replica.Machine{State: fsm.New()}.Traits().IsHousekeeping
+	for number, want := range map[fsmpb.Number]bool{fsmpb.NumberChangeAgentExclusion: true, fsmpb.NumberPauseAgent: false} {
+		command, _ := proto.Marshal(&fsmpb.Command{Number: uint32(number)})
+		if got := isHousekeeping(command); got != want {
+			t.Errorf("%q is housekeeping: %t, want %t", fsm.CommandName(number), got, want)
+		}
 	}
 }
 
@@ -78,7 +89,7 @@ func TestAReinstatementVoidsAnEarlierRecovery(t *testing.T) {
 				t.Fatal(err)
 			}
 			recovered.Start()
-			work, _ := proto.Marshal(&fsmpb.Command{Number: uint32(fsm.NumberSubmitDriver)})
+			work, _ := proto.Marshal(&fsmpb.Command{Number: uint32(fsmpb.NumberSubmitDriver)})
 			recovered.Propose(work)
 			time.Sleep(2 * time.Second)
 			recovered.Crash()
@@ -86,7 +97,7 @@ func TestAReinstatementVoidsAnEarlierRecovery(t *testing.T) {
 				n.Start()
 			}
 			body, _ := proto.Marshal(&fsmpb.SetRetired{Retired: retired})
-			command, _ := proto.Marshal(&fsmpb.Command{Number: uint32(fsm.NumberSetRetired), Body: body})
+			command, _ := proto.Marshal(&fsmpb.Command{Number: uint32(fsmpb.NumberSetRetired), Body: body})
 			c.Leader().Propose(command)
 			recovered.Start()
 			time.Sleep(5 * time.Second)

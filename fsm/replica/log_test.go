@@ -28,7 +28,7 @@ func TestEntriesGetTheCommandSetOfTheClusterAndTheLogTime(t *testing.T) {
 		for set := uint32(1); set <= fsm.CommandVersion; set++ {
 			for clock, wantMs := range map[*Clock]int64{nil: proposedMs, NewClock(nil): time.Now().UnixMilli()} {
 				m := Machine{State: fsm.New(), Clock: clock}
-				m.Apply(raftstore.Entry{Index: 7, Data: m.Stamp(command(t, fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}), set)})
+				m.Apply(raftstore.Entry{Index: 7, Data: m.Stamp(command(t, fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}), set)})
 				recorded := m.State.CommandSet()
 				if recorded > set {
 					t.Errorf("the state's command set: got %d, want at most %d", recorded, set)

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -32,7 +33,7 @@ var (
 	_ raftstore.Recoverer       = Machine{}
 	_ raftstore.Stamper         = Machine{}
 	_ raftstore.Versioner       = Machine{}
-	_ commandset.Machine        = Machine{}
+	_ statemachine.Describer    = Machine{}
 )
 
 // Apply applies a log entry, and advances the clock to the entry's log time. fsm copies the data that it keeps.
@@ -58,19 +59,22 @@ func (m Machine) Stamp(data []byte, version uint32) []byte {
 // CommandVersion returns fsm.CommandVersion, so raftstore.Config.Version need not be set.
 func (m Machine) CommandVersion() uint32 { return fsm.CommandVersion }
 
-// OldestCommandSet keeps nodes with an older set out of the cluster.
-func (m Machine) OldestCommandSet() uint32 { return commandset.Oldest }
+// Traits is for raftstore. It keeps nodes with too old a command set out of the cluster, and tells work from housekeeping.
+func (m Machine) Traits() statemachine.Traits {
+	return statemachine.Traits{OldestVersion: commandset.Oldest, IsHousekeeping: m.isHousekeeping, IsReinstatement: isReinstatement}
+}
 
 // CheckCommand returns an error for commands of later releases.
 func (m Machine) CheckCommand(data []byte) error { return fsm.CheckCommand(data) }
 
-// MayGrow tells new drivers, applications, schedules and files from the commands that run although the memory is full.
+// MayGrow reports whether a command adds a driver, an application, a schedule or a file. Only such commands are refused while
+// memory is full.
 func (m Machine) MayGrow(data []byte) bool { return m.State.MayGrow(data) }
 
 // Snapshot captures the state in O(1).
 func (m Machine) Snapshot() (raftstore.Snapshot, error) { return m.State.View(), nil }
 
-// DeterministicSnapshot is Snapshot without what a member may rightly lack.
+// DeterministicSnapshot is like Snapshot, but leaves out a pause that not all members have; see fsm.View.Comparable.
 func (m Machine) DeterministicSnapshot() (raftstore.Snapshot, error) {
 	return m.State.View().Comparable(), nil
 }

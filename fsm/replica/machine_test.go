@@ -16,12 +16,12 @@ import (
 func TestAForeignArchiveReplacesOnlyAnEmptyState(t *testing.T) {
 	state := func(framework string, drivers int) *fsm.State {
 		s := fsm.New()
-		apply := func(n fsm.Number, body proto.Message) {
+		apply := func(n fsmpb.Number, body proto.Message) {
 			data, err := fsm.Encode(n, fsm.Stamp{TimeMs: 1_700_000_000_000, RequestID: fsm.RequestID(uuid.New())}, body)
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := fsm.DecodeResult(s.Apply(s.Index()+1, data))
+			r, err := fsmpb.DecodeResult(s.Apply(s.Index()+1, data))
 			if err == nil {
 				err = fsm.ResultError(r)
 			}
@@ -29,9 +29,9 @@ func TestAForeignArchiveReplacesOnlyAnEmptyState(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework})
+		apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework})
 		for range drivers {
-			apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "job", Cores: 1, MemMib: 1024})
+			apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "job", Cores: 1, MemMib: 1024})
 		}
 		return s
 	}

@@ -20,9 +20,9 @@ import (
 func withApplication(t *testing.T, framework string) Machine {
 	t.Helper()
 	m := Machine{State: fsm.New(), Clock: NewClock(time.Now)}
-	for number, body := range map[fsm.Number]proto.Message{
-		fsm.NumberFrameworkEvent: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework},
-		fsm.NumberRegisterApp:    &fsmpb.RegisterApp{AppId: "app"},
+	for number, body := range map[fsmpb.Number]proto.Message{
+		fsmpb.NumberFrameworkEvent: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework},
+		fsmpb.NumberRegisterApp:    &fsmpb.RegisterApp{AppId: "app"},
 	} {
 		data, err := fsm.Encode(number, fsm.Stamp{TimeMs: time.Now().UnixMilli(), RequestID: fsm.RequestID{byte(number)}}, body)
 		if err != nil {

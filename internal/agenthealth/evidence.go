@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
@@ -70,8 +69,8 @@ func Collect(v *fsm.View, now time.Time) *Evidence {
 	return e
 }
 
-// isForgiven reports whether an agent has been admitted since a failure, or has run a launch of the same team. One without
-// an image says nothing about those with one, because the Docker daemon may be down.
+// isForgiven reports whether an agent has been admitted since a failure, or has run a launch of the same team. A launch without
+// an image says nothing about a failure with one, because the Docker daemon may be down.
 func (e *Evidence) isForgiven(a *Agent, f *Launch) bool {
 	admittedSince := func(x *fsm.AgentExclusion) bool { return x.UntilMs == 0 && x.SinceMs >= f.LaunchedMs && x.Team == "" }
 	return slices.ContainsFunc(a.exclusions, admittedSince) || slices.ContainsFunc(a.launches, func(l *Launch) bool {
@@ -136,7 +135,7 @@ func (e *Evidence) numFailingFor(team string) int {
 
 // blames reports whether some failures on one agent are enough to blame it.
 func (e *Evidence) blames(failures []*Launch) bool {
-	if countJobs(failures) < failedlaunch.AgentLimit {
+	if countJobs(failures) < AgentLimit {
 		return false
 	}
 	numTeams := 0
@@ -145,7 +144,7 @@ func (e *Evidence) blames(failures []*Launch) bool {
 			numTeams++
 		}
 	}
-	return numTeams >= 2 || countJobs(where(failures, e.isAgentsFault)) >= failedlaunch.AgentLimit
+	return numTeams >= 2 || countJobs(where(failures, e.isAgentsFault)) >= AgentLimit
 }
 
 // concernsAll reports whether the failures on one agent say something about every team that uses the cluster. What fails for
@@ -158,8 +157,8 @@ func (e *Evidence) concernsAll(failures []*Launch) bool {
 // IsFailing reports whether an operator should look at an agent: it is to blame for failures, or cannot even start jobs that
 // have failed nowhere else.
 func (e *Evidence) IsFailing(a *Agent) bool {
-	notStarted := where(a.Failures, func(f *Launch) bool { return failedlaunch.Is(f.Attempt) && e.numFailingFor(f.Job.Team) <= 1 })
-	return countJobs(notStarted) >= failedlaunch.AgentLimit || e.blames(a.Failures)
+	notStarted := where(a.Failures, func(f *Launch) bool { return IsFailedLaunch(f.Attempt) && e.numFailingFor(f.Job.Team) <= 1 })
+	return countJobs(notStarted) >= AgentLimit || e.blames(a.Failures)
 }
 
 // countJobs returns how many different jobs the launches belong to.

@@ -1,5 +1,7 @@
 // Package agenthealth finds the agents on which work keeps failing, and decides when they are taken out of service and
 // when they return. It is pure, and reads only the state, so all nodes come to the same result, also after a failover.
+//
+// It also has the rules for a single driver that has failed on an agent; see [IsFailedLaunch] and [Patience].
 package agenthealth
 
 import (
@@ -10,13 +12,14 @@ import (
 	"unicode"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
-// scanBudget is how many records of each kind Launches examines among those that hold no room.
+// scanBudget is how many finished, retrying and queued drivers Launches examines, of each, and roughly how many ended executors.
+// It examines all active drivers and live executors.
 const scanBudget = 2000
 
 // Launch is an attempt of a driver, or an executor in the form of one.
@@ -69,19 +72,20 @@ func Launches(v *fsm.View, since time.Time) iter.Seq[*Launch] {
 // ofAttempt returns the launch of a driver's attempt.
 func ofAttempt(d *fsm.Driver, a *fsm.Attempt) *Launch {
 	l := &Launch{Attempt: a, Job: d.Ref(), ID: d.ID, Queue: cmp.Or(d.Queue, "default"), submittedMs: d.SubmittedMs, driver: d}
-	l.failedEarly = failedlaunch.Is(a) || l.exitedEarly()
+	l.failedEarly = IsFailedLaunch(a) || l.exitedEarly()
 	return l
 }
 
-// ofExecutor returns the launch of an executor, or of a fine-grained task. Such a task fails by the application's own code.
+// ofExecutor returns the launch of an executor, or of a fine-grained task. An early exit of such a task does not count, because the
+// task runs the application's own code.
 func ofExecutor(app *fsm.App, job fsm.JobRef, e *fsm.Executor) *Launch {
 	a := &fsm.Attempt{
 		AgentID: e.AgentID, AgentHost: e.Host, LaunchedMs: e.LaunchedMs, StartedMs: e.StartedMs, EndedMs: e.EndedMs, Last: e.Last,
 	}
 	l := &Launch{Attempt: a, Job: job, ID: app.ID, Queue: app.Owner.GetQueue()}
-	l.failedEarly = failedlaunch.Is(a) || (e.State == fsm.ExecutorFailed && !app.FineGrained && l.exitedEarly())
-	if e.Reason == fsm.ReasonUnregistered {
-		a.Last = &fsm.Status{State: int32(fsm.TaskKilled), Message: "an executor was replaced, because " + e.Reason}
+	l.failedEarly = IsFailedLaunch(a) || (e.State == fsm.ExecutorFailed && !app.FineGrained && l.exitedEarly())
+	if e.Reason == fsmpb.ReasonUnregistered {
+		a.Last = &fsm.Status{State: int32(fsmpb.TaskKilled), Message: "an executor was replaced, because " + e.Reason}
 		a.EndedMs = cmp.Or(e.EndedMs, e.StartedMs)
 		l.failedEarly = true
 	}
@@ -92,7 +96,7 @@ func ofExecutor(app *fsm.App, job fsm.JobRef, e *fsm.Executor) *Launch {
 func (l *Launch) exitedEarly() bool {
 	cause := taskfault.Of(l.Last, l.StartedMs != 0)
 	unexplained := cause.Fault == taskfault.Task && !cause.Explicit
-	return l.EndedMs != 0 && unexplained && l.ranMs(l.EndedMs) < failedlaunch.EarlyMs
+	return l.EndedMs != 0 && unexplained && l.ranMs(l.EndedMs) < EarlyMs
 }
 
 // ranMs returns for how long a task has run by nowMs.
@@ -115,7 +119,7 @@ func (l *Launch) proofMs() int64 { return min(2*l.ranMs(l.EndedMs)+marginMs, max
 
 // works reports whether a task has succeeded by nowMs, or has run for proofMs without failing early.
 func (l *Launch) works(proofMs, nowMs int64) bool {
-	return !l.failedEarly && (fsm.TaskState(l.Last.GetState()) == fsm.TaskFinished || l.ranMs(nowMs) >= proofMs)
+	return !l.failedEarly && (fsm.TaskState(l.Last.GetState()) == fsmpb.TaskFinished || l.ranMs(nowMs) >= proofMs)
 }
 
 // program is equal for launches that need the same of an agent, as far as that can be told.
@@ -136,7 +140,7 @@ func (l *Launch) readProgram() program {
 		return program{app: l.ID}
 	}
 	property := func(name string) string {
-		value, _ := specwire.Property(d.Spec, name)
+		value, _ := specpb.Property(d.Spec, name)
 		return string(value)
 	}
 	return program{

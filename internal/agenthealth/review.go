@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
@@ -61,7 +60,7 @@ func (r Review) Changes() (changes []*fsmpb.ChangeAgentExclusion, pending bool) 
 	}
 	r.numExcluded = r.countExcluded()
 	for _, id := range slices.Sorted(maps.Keys(r.Agents)) {
-		if a := r.Agents[id]; len(changes) == 0 && countJobs(a.Failures) >= failedlaunch.AgentLimit {
+		if a := r.Agents[id]; len(changes) == 0 && countJobs(a.Failures) >= AgentLimit {
 			pending = true
 			if c := r.judge(a); c != nil {
 				changes = append(changes, c)
@@ -83,7 +82,7 @@ func (r Review) judge(a *Agent) *fsmpb.ChangeAgentExclusion {
 	for _, team := range slices.Sorted(maps.Keys(teams)) {
 		old := r.exclusionOf(a, team)
 		recent := where(teams[team], func(f *Launch) bool { return f.LaunchedMs > old.GetSinceMs() })
-		if countJobs(recent) >= failedlaunch.AgentLimit && r.mayExclude(a, team) && !r.isBroken(team) {
+		if countJobs(recent) >= AgentLimit && r.mayExclude(a, team) && !r.isBroken(team) {
 			return r.exclude(old, team, recent)
 		}
 	}

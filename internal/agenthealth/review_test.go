@@ -12,12 +12,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 // world is a state with some agents, whose names are letters.
 type world struct {
-	*statefixture.Node
+	*fake.StateNode
 	agents string
 }
 
@@ -30,7 +30,7 @@ func (w world) play(steps string) {
 		job, launches, _ := strings.Cut(strings.TrimPrefix(step, "later."), ":")
 		queue, name, _ := strings.Cut(job, "/")
 		c := &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue, Name: name, User: "ann", Supervise: len(launches) > 1}
-		return w.Apply(fsm.NumberSubmitDriver, c).DriverId
+		return w.Apply(fsmpb.NumberSubmitDriver, c).DriverId
 	}
 	for i, step := range all {
 		if !strings.HasPrefix(step, "later.") {
@@ -52,14 +52,14 @@ func (w world) play(steps string) {
 func (w world) launch(id, agent string, neverStarts bool) {
 	d, _ := w.State.Driver(id)
 	l := &fsmpb.Launch{DriverId: id, Attempt: d.NextAttempt, TaskId: fsm.TaskID(id, d.NextAttempt), AgentId: strings.ToLower(agent)}
-	w.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}})
-	statuses := []*fsm.Status{{TaskId: l.TaskId, State: int32(fsm.TaskRunning)}, {TaskId: l.TaskId, State: int32(fsm.TaskFailed)}}
+	w.Apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}})
+	statuses := []*fsm.Status{{TaskId: l.TaskId, State: int32(fsmpb.TaskRunning)}, {TaskId: l.TaskId, State: int32(fsmpb.TaskFailed)}}
 	if agent != l.AgentId {
-		statuses[1].State = int32(fsm.TaskFinished)
+		statuses[1].State = int32(fsmpb.TaskFinished)
 	} else if neverStarts {
-		statuses = []*fsm.Status{{TaskId: l.TaskId, State: int32(fsm.TaskDropped), Reason: 21, HasReason: true}}
+		statuses = []*fsm.Status{{TaskId: l.TaskId, State: int32(fsmpb.TaskDropped), Reason: 21, HasReason: true}}
 	}
-	w.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: statuses})
+	w.Apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: statuses})
 }
 
 // review commits all changes that are due, and lists the exclusions in force as AGENT or AGENT/QUEUE.
@@ -75,7 +75,7 @@ func (w world) review() string {
 		if len(changes) == 0 {
 			break
 		}
-		w.Apply(fsm.NumberChangeAgentExclusion, changes[0])
+		w.Apply(fsmpb.NumberChangeAgentExclusion, changes[0])
 	}
 	var excluded []string
 	for _, x := range w.State.AgentExclusions() {
@@ -113,7 +113,7 @@ func TestWhichAgentsAreExcluded(t *testing.T) {
 		{"more than half", "abcd", "x/j:abcD x/k:abcD x/l:abcD", "a b"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			w := world{statefixture.New(), test.agents}
+			w := world{fake.NewState(), test.agents}
 			w.play(test.steps)
 			assert.Equal(t, "the exclusions", w.review(), test.want)
 		})
@@ -121,7 +121,7 @@ func TestWhichAgentsAreExcluded(t *testing.T) {
 }
 
 func TestEachTeamKeepsHalfOfTheAgents(t *testing.T) {
-	w := world{statefixture.New(), "abcd"}
+	w := world{fake.NewState(), "abcd"}
 	w.play("x/j:abD x/k:abD x/l:abD y/m:A y/n:B")
 	assert.Equal(t, "the exclusions", w.review(), "a/x b/x")
 	w.play("y/j:cD y/k:cD z/j:cD")
@@ -137,13 +137,13 @@ func TestWhatEndsAnExclusion(t *testing.T) {
 		{"a job that fails everywhere", "y/j:bcda", "a for 1m0s"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			w := world{statefixture.New(), "abcd"}
+			w := world{fake.NewState(), "abcd"}
 			w.play("x/j:aB x/k:aB x/l:aB")
 			w.review()
 			old := w.State.AgentExclusions()[0]
 			due := proto.CloneOf(old)
 			due.UntilMs = 1
-			w.Apply(fsm.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Old: old, Next: due})
+			w.Apply(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Old: old, Next: due})
 			w.play(test.steps)
 			got := w.review()
 			x := w.State.AgentExclusions()[0]
@@ -157,10 +157,10 @@ func TestWhatEndsAnExclusion(t *testing.T) {
 }
 
 func TestResumingAnAgentForgetsItsFailures(t *testing.T) {
-	w := world{statefixture.New(), "ab"}
+	w := world{fake.NewState(), "ab"}
 	w.play("x/j:aB x/k:aB x/l:aB")
 	w.review()
-	w.Apply(fsm.NumberPauseAgent, &fsmpb.PauseAgent{AgentId: "a"})
+	w.Apply(fsmpb.NumberPauseAgent, &fsmpb.PauseAgent{AgentId: "a"})
 	w.play("x/m:aB")
 	assert.Equal(t, "the exclusions", w.review(), "")
 }
@@ -168,15 +168,15 @@ func TestResumingAnAgentForgetsItsFailures(t *testing.T) {
 // BenchmarkReviewOf10000Agents has a driver on each agent. Half of the agents are excluded, and a thousand more are failing.
 func BenchmarkReviewOf10000Agents(b *testing.B) {
 	const numAgents = 10_000
-	n := statefixture.New()
-	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 2 * numAgents, RetainedDrivers: 1000, RetryWaitMaxS: 60, DedupWindow: 10})
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 2 * numAgents, RetainedDrivers: 1000, RetryWaitMaxS: 60, DedupWindow: 10})
 	sound, failing := n.Queue(numAgents, "x", "ann"), n.Queue(1000, "x", "ann")
 	r := Review{InCluster: map[string]bool{}}
 	for i := range numAgents {
 		r.InCluster[fmt.Sprint(i)] = true
 		if i%2 == 0 {
 			x := &fsm.AgentExclusion{AgentId: fmt.Sprint(i), SinceMs: n.State.View().TimeMs() + 1e7, UntilMs: 1 << 60}
-			n.Apply(fsm.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: x})
+			n.Apply(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: x})
 		}
 	}
 	// launch puts the drivers on the agents with the numbers first, first+step, and so on.
@@ -189,13 +189,13 @@ func BenchmarkReviewOf10000Agents(b *testing.B) {
 				statuses.Statuses = append(statuses.Statuses, &fsm.Status{TaskId: task, State: int32(state), Reason: 21, HasReason: true})
 				first += step
 			}
-			n.Apply(fsm.NumberLaunchDrivers, launches)
-			n.Apply(fsm.NumberRecordStatuses, statuses)
+			n.Apply(fsmpb.NumberLaunchDrivers, launches)
+			n.Apply(fsmpb.NumberRecordStatuses, statuses)
 		}
 	}
-	launch(sound, 0, 0, 1, fsm.TaskRunning)
+	launch(sound, 0, 0, 1, fsmpb.TaskRunning)
 	for attempt := range uint32(3) {
-		launch(failing, attempt, int(2*attempt+1), 2, fsm.TaskDropped)
+		launch(failing, attempt, int(2*attempt+1), 2, fsmpb.TaskDropped)
 	}
 	v := n.State.View()
 	for b.Loop() {
@@ -209,7 +209,7 @@ func BenchmarkReviewOf10000Agents(b *testing.B) {
 // Every page of the web UI asks which agents are failing.
 func TestAFlakyBatchIsJudgedWithoutReadingItsDriversAgainAndAgain(t *testing.T) {
 	const count = 100
-	w := world{statefixture.New(), "ab"}
+	w := world{fake.NewState(), "ab"}
 	w.play(strings.Repeat("x/day1-load:B ", count) + "x/day2-load:b " + strings.Repeat("x/day3-load:a ", count))
 	v := w.State.View()
 	allocations := testing.AllocsPerRun(1, func() {

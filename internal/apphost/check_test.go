@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -24,7 +25,7 @@ func TestApplicationsWhoseExecutorsCannotStartAreRefused(t *testing.T) {
 		{130_000, []string{"spark.mesos.containerizer", "docker", "spark.mesos.executor.docker.image", "i"}, false},
 	} {
 		a := app(fmt.Sprint("a", i), append(c.props, "spark.executorEnv.BIG", strings.Repeat("x", c.size))...)
-		_, _, err := f.Register(t.Context(), a, Request{})
+		_, _, err := f.Register(t.Context(), a, propose.Request{})
 		var invalid *InvalidError
 		if (err != nil) != c.refused {
 			t.Fatalf("%d bytes with %q: got the error %v, want a refusal: %t", c.size, c.props, err, c.refused)

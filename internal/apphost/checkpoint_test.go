@@ -1,9 +1,10 @@
-package host
+package apphost
 
 import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -27,7 +28,7 @@ func TestCoarseGrainedApplicationsCheckpointUnlessTheyOptOut(t *testing.T) {
 
 func TestCheckpointingIsRefusedWhereItCannotWork(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
-	_, _, err := f.Register(t.Context(), app("a", checkpointKey, "true", "spark.mesos.coarse", "false"), Request{})
+	_, _, err := f.Register(t.Context(), app("a", checkpointKey, "true", "spark.mesos.coarse", "false"), propose.Request{})
 	assert.ErrorContains(t, err, "cannot reconnect")
 	f.register(app("a"))
 }

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -14,10 +14,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/timedlog"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -45,15 +45,12 @@ type MesosFactory func(
 ) (backend.Mesos, error)
 
 // Config configures the host on one node. It must be the same on all nodes. State, Log, User and
-// either Master or NewMesos are required. The other fields have the default given in their comment.
+// NewMesos are required. The other fields have the default given in their comment.
 type Config struct {
 	State *fsm.State // the state that the log's machine updates; see replica.Machine
 	Log   Log
 
-	// Master is the Mesos master, in the format of mesosutil.ParseMaster, except that zk:// is not
-	// supported.
-	Master string
-	// NewMesos creates scheduler clients. Default: scheduler.New for Master.
+	// NewMesos creates scheduler clients.
 	NewMesos MesosFactory
 
 	// User is the OS user of executors if the application does not name one.
@@ -65,10 +62,9 @@ type Config struct {
 	// DefaultQueue is the queue of new applications in client mode that name none: "default", or one of Queues.
 	// Without it, they belong to no queue.
 	DefaultQueue string
-	// Role, Credentials and SparkHome are the defaults for applications that do not set their own.
-	Role        string
-	Credentials *mesosutil.Credentials
-	SparkHome   string
+	// Role and SparkHome are the defaults for applications that do not set their own.
+	Role      string
+	SparkHome string
 	// FailoverTimeout applies to applications that do not set one. Default
 	// backend.DefaultFailoverTimeout.
 	FailoverTimeout time.Duration
@@ -118,8 +114,8 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("host: Config.State and Config.Log are required")
 	case c.User == "":
 		return c, errors.New("host: Config.User is required")
-	case c.Master == "" && c.NewMesos == nil:
-		return c, errors.New("host: Config.Master or Config.NewMesos is required")
+	case c.NewMesos == nil:
+		return c, errors.New("host: Config.NewMesos is required")
 	case c.FailoverTimeout != 0 && (c.FailoverTimeout < MinFailoverTimeout || c.FailoverTimeout > MaxFailoverTimeout):
 		return c, errors.New("host: Config.FailoverTimeout must lie between " +
 			MinFailoverTimeout.String() + " and " + MaxFailoverTimeout.String())
@@ -140,13 +136,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.LogTime == nil {
 		c.LogTime = c.Clock
 	}
-	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default()))
-	if c.NewMesos == nil {
-		if _, err := mesosutil.ParseMaster(c.Master); err != nil {
-			return c, err
-		}
-		c.NewMesos = c.newClient
-	}
+	c.Logger = syncutil.NewTimedLogger(cmp.Or(c.Logger, slog.Default()))
 	var err error
 	c.dockerRules, err = taskuser.ParseDockerRules(sparkconf.View(c.Docker))
 	return c, err
@@ -163,21 +153,7 @@ func (c *Config) requireCommandSet(set uint32, feature string) error {
 	if st.MinVersion >= set {
 		return nil
 	}
-	return hold.BlockersOf(set, c.State, st.Members).Err(fsm.CodeNotReady, "for "+feature)
-}
-
-// newClient is the default of Config.NewMesos.
-func (c *Config) newClient(
-	fw scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error,
-) (backend.Mesos, error) {
-	info, err := fw.Info()
-	if err != nil {
-		return nil, err
-	}
-	return scheduler.New(scheduler.Config{
-		Master: c.Master, Framework: info, Suppressed: true, Credentials: credentials, Gate: gate,
-		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true,
-	})
+	return propose.BlockersOf(set, c.State, st.Members).Err(fsm.CodeNotReady, "for "+feature)
 }
 
 // newBoard returns the planner's board that the applications share with the drivers or, without Config.Claims, one of

@@ -1,15 +1,12 @@
-// Package host runs the backends of many Spark applications whose drivers run in other processes, in
+// Package apphost runs the backends of many Spark applications whose drivers run in other processes, in
 // coarse-grained or fine-grained mode. A driver registers its application and requests executors. It
 // keeps them when it loses its connection, or when any node dies.
 //
-//	h, err := host.New(host.Config{State: state, Log: store, Master: "mesos1:5050", User: "spark"})
-//	go h.Run(ctx)
-//	app, _, err := h.Register(ctx, api.Application{Name: "pi", DriverURL: url, SparkHome: "/opt/spark"}, host.Request{})
-//	err = h.SetTotals(ctx, app.ID, api.AppTotals{Totals: []api.ProfileTotal{{Total: 4}}}, host.Request{})
+// Every node has a Host, which package node creates and package rest serves under /v1/apps.
+// Each Host accepts requests and writes them to the log. The leader's also keeps a Mesos
+// subscription for each active application, with a framework id of its own. Everything about an
+// application is in the log, so the next leader can continue.
 //
-// Every node has a Host, and each of them accepts requests and writes them to the log. The
-// leader also keeps a Mesos subscription for each active application, with a framework id of
-// its own. Everything about an application is in the log, so the next leader can continue.
 // Applications do not affect each other: if Mesos refuses one, or no agent can run its
 // executors, only that one waits.
 //
@@ -31,4 +28,4 @@
 // A driver that registers again with the same id and the same content gets the existing
 // application. Different content is refused, because the executors were started from the
 // original.
-package host
+package apphost

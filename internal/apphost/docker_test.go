@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"testing"
@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -40,7 +41,7 @@ func TestAnApplicationThatBreaksTheRulesForDockerIsRefused(t *testing.T) {
 		"do not unpack a.zip":                  inDocker(sparkconf.URIs.Name, "http://files/a.zip"),
 		"rename it":                            inDocker(sparkconf.ExecutorEnv.Name+"a.b", "c"),
 	} {
-		_, _, err := newFixture(t, allowingImages("ours/")).Register(t.Context(), a, Request{})
+		_, _, err := newFixture(t, allowingImages("ours/")).Register(t.Context(), a, propose.Request{})
 		assert.ErrorContains(t, err, refusal)
 	}
 }
@@ -61,7 +62,7 @@ func TestTheRulesIgnoreWhatExecutorsDoNotGetFromTheJob(t *testing.T) {
 func TestNoApplicationGetsDockerWhileAMemberLacksItsRules(t *testing.T) {
 	f := newFixture(t, allowingImages("ours/"))
 	f.log.Version.Store(commandset.DockerRulesSince - 1)
-	_, _, err := f.Register(t.Context(), inDocker(), Request{})
+	_, _, err := f.Register(t.Context(), inDocker(), propose.Request{})
 	assert.Equal(t, "the refusal", code(err), fsm.CodeNotReady)
 }
 
@@ -75,7 +76,7 @@ func TestEachLeaderAppliesItsOwnRulesForDocker(t *testing.T) {
 			f.Host = assert.Must(New(cfg))
 			defer f.lead()()
 			f.in("a", api.AppRunning)
-			f.do(f.SetTotals(t.Context(), "a", executors(1), Request{}))
+			f.do(f.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 			f.offer("a", "o")
 			time.Sleep(time.Second)
 			accepts := f.mesos["a"].Calls("ACCEPT")

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -7,7 +7,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/heartbeat"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 )
 
 // This file stops the applications whose drivers are gone: those that have sent no heartbeat for their failover
@@ -57,7 +58,7 @@ func (l *leadership) watchDrivers(ctx context.Context) {
 			l.expire(ctx, a)
 		}
 		for _, a := range l.orphans() {
-			_ = l.host.Stop(ctx, a.ID, "its driver has ended", Request{}) // retried with the next check
+			_ = l.host.Stop(ctx, a.ID, "its driver has ended", propose.Request{}) // retried with the next check
 		}
 		interval = min(minTimeout/checksPerTimeout, maxCheckInterval)
 		timer.Reset(interval)
@@ -106,9 +107,9 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.D
 		}
 		s.elapsed += elapsed
 		silences[a.ID] = s
-		// A node commits at most one heartbeat per CommitInterval, so the driver may have been heard that much later
+		// A node commits at most one heartbeat per HeartbeatCommitInterval, so the driver may have been heard that much later
 		// than the state shows.
-		if s.elapsed >= timeout+heartbeat.CommitInterval(timeout) {
+		if s.elapsed >= timeout+spark.HeartbeatCommitInterval(timeout) {
 			timedOut = append(timedOut, a)
 		}
 	}
@@ -141,7 +142,7 @@ func (l *leadership) expire(ctx context.Context, a *fsm.App) {
 	timeout := time.Duration(a.FailoverTimeoutMs) * time.Millisecond
 	reason := expiredReasonPrefix + timeout.String()
 	body := &fsmpb.ExpireApp{AppId: a.ID, Heard: a.Heard, Reason: reason}
-	data, err := fsm.Encode(fsm.NumberExpireApp, l.host.stamp("", Request{}), body)
+	data, err := fsm.Encode(fsmpb.NumberExpireApp, l.host.stamp("", propose.Request{}), body)
 	if err != nil {
 		l.host.cfg.Logger.Error("cannot stop an application whose driver has timed out", "app", a.ID, "error", err)
 		return
@@ -153,7 +154,7 @@ func (l *leadership) expire(ctx context.Context, a *fsm.App) {
 	if err != nil {
 		return // the next check retries
 	}
-	if r, err := fsm.DecodeResult(out); err == nil && fsm.Code(r.Code) == fsm.CodeOK {
+	if r, err := fsmpb.DecodeResult(out); err == nil && fsm.Code(r.Code) == fsm.CodeOK {
 		l.host.metrics.expired.Inc()
 		l.host.cfg.Logger.Warn("application ended: "+reason, "app", a.ID)
 	}

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
@@ -141,17 +142,17 @@ func heldBack(s *backend.Shortage, settings *backend.Settings, blocker *planner.
 		reason      backend.Reason
 		rule, needs string
 	}{
-		{backend.ReasonExcluded, wording.RuleExcluded, ""},
-		{backend.ReasonConstraints, "constraint", strings.TrimSuffix(settings.Constraints.String(), ":")},
+		{framework.ReasonExcluded, wording.RuleExcluded, ""},
+		{framework.ReasonConstraints, "constraint", strings.TrimSuffix(settings.Constraints.String(), ":")},
 		{reasonClaimed, wording.RuleHold, claimant},
-		{backend.ReasonGPUs, "gpus", wording.Count(s.Needs.GPUs, "gpu") + " free"},
-		{backend.ReasonResources, "resources", s.Resources + " free"},
-		{backend.ReasonCores, "cpus", wording.Count(max(s.Needs.Cores, 1), "cpu") + " free"},
-		{backend.ReasonMemory, "mem", wording.Memory(s.Needs.MemMiB) + " free"},
-		{backend.ReasonMaintenance, wording.RuleMaintenance, wording.NoMaintenance},
-		{backend.ReasonDropped, wording.RuleDropped, ""},
-		{backend.ReasonPorts, "ports", "the ports " + strings.Trim(fmt.Sprint(settings.Ports), "[]") + " free"},
-		{backend.ReasonLocality, wording.RuleLocality, ""},
+		{framework.ReasonGPUs, "gpus", wording.Count(s.Needs.GPUs, "gpu") + " free"},
+		{framework.ReasonResources, "resources", s.Resources + " free"},
+		{framework.ReasonCores, "cpus", wording.Count(max(s.Needs.Cores, 1), "cpu") + " free"},
+		{framework.ReasonMemory, "mem", wording.Memory(s.Needs.MemMiB) + " free"},
+		{framework.ReasonMaintenance, wording.RuleMaintenance, wording.NoMaintenance},
+		{framework.ReasonDropped, wording.RuleDropped, ""},
+		{framework.ReasonPorts, "ports", "the ports " + strings.Trim(fmt.Sprint(settings.Ports), "[]") + " free"},
+		{framework.ReasonLocality, wording.RuleLocality, ""},
 	} {
 		if n := s.Agents[r.reason]; n > 0 {
 			out = append(out, api.HeldBack{Rule: r.rule, Needs: r.needs, Agents: n})

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"strconv"
@@ -10,15 +10,16 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestAnExplanationSaysThatAgentsAreLeftOut(t *testing.T) {
 	f := newFixture(t, nil)
 	defer f.lead()()
 	f.register(app("a", "spark.dynamicAllocation.enabled", "false"))
-	wait.Until(t, "a subscription", func() bool {
+	testutil.WaitUntil(t, "a subscription", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return f.mesos["a"] != nil
@@ -28,7 +29,7 @@ func TestAnExplanationSaysThatAgentsAreLeftOut(t *testing.T) {
 		offers[i].ID.Value, offers[i].AgentID.Value = strconv.Itoa(i), strconv.Itoa(i)
 	}
 	f.mesos["a"].Offer(offers...)
-	wait.Until(t, "the explanation", func() bool {
+	testutil.WaitUntil(t, "the explanation", func() bool {
 		p, err := f.Explain("a")
 		f.do(err)
 		return p.Agents == 5000 && strings.HasSuffix(p.Reason, "; some agents may not be counted")
@@ -50,7 +51,7 @@ func TestAnExplanationNamesTheApplicationsOwnObstacles(t *testing.T) {
 		f.offer("a", "o1")
 		time.Sleep(time.Second)
 		assert.Contains(t, reason(f.Host), "spark.cores.max=1 is reached")
-		f.do(f.Stop(t.Context(), "a", "", Request{}))
+		f.do(f.Stop(t.Context(), "a", "", propose.Request{}))
 		assert.Equal(t, "the reason after Stop", reason(other), "")
 	})
 	assert.Elements(t, "the obstacles", appObstacles(backend.Status{LeaderStatus: backend.LeaderStatus{Subscribed: true}},

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"testing"
@@ -6,8 +6,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -16,14 +17,16 @@ import (
 
 func TestEveryFieldOfAnExecutorIsShown(t *testing.T) {
 	failed := func() *fsm.Executor {
-		e := fill.New[fsm.Executor]()
-		e.State, e.Last.State, e.Dropped = fsm.ExecutorFailed, int32(fsm.TaskFailed), false
+		e := testutil.Filled[fsm.Executor]()
+		e.State = fsm.ExecutorFailed
+		e.Last.State = int32(fsmpb.TaskFailed)
+		e.Dropped = false
 		return e
 	}
-	fill.Reads(t, failed, func(e *fsm.Executor) any { return apiExecutor(e, query.Redact) },
+	testutil.ReadsEveryField(t, failed, func(e *fsm.Executor) any { return apiExecutor(e, query.Redact) },
 		"AppID FrameworkID StartedMs EndSeq Last.TaskId Last.ExecutorId Last.Uuid Last.Result RunningClockMs KillClockMs Name First Key "+
 			"Ports Uploads")
-	fill.Written(t, new(apiExecutor(failed(), query.Redact)), "")
+	testutil.WritesEveryField(t, new(apiExecutor(failed(), query.Redact)), "")
 }
 
 type leaderless struct{ Log }
@@ -34,12 +37,13 @@ func TestEveryFieldOfAnApplicationIsShown(t *testing.T) {
 	now := func() time.Time { return time.UnixMilli(1) }
 	h := &Host{cfg: Config{Log: leaderless{}, Clock: now, LogTime: now}}
 	show := func(a *fsm.App) api.AppStatus { return h.status(fsm.New().View(), a) }
-	fill.Reads(t, fill.New[fsm.App], show, "Seq Spec Origin SecretHash SecretSalt Heard NextNumber NextEnd AgentExecutors Agents Owner.User Owner.TaskId "+
-		"User "+ // Owner.TaskUser replaces it
-		"Framework.State Framework.Master Framework.Message Framework.SinceMs Framework.Restored Framework.Former Framework.Retired "+
-		"Framework.Owner Totals.Hosts.Tasks TotalsMs TotalsClockMs MaxAgentFailures ExcludeMs Options Spent Summary.Name "+
-		"Exclusions.Failures Exclusions.Drops Exclusions.NotBeforeMs Exclusions.FailedMs")
-	fill.Written(t, new(show(fill.New[fsm.App]())), "Expired AgentExecutors Live Running Draining Cores GPUs "+
+	testutil.ReadsEveryField(t, testutil.Filled[fsm.App], show,
+		"Seq Spec Origin SecretHash SecretSalt Heard NextNumber NextEnd AgentExecutors Agents Owner.User Owner.TaskId "+
+			"User "+ // Owner.TaskUser replaces it
+			"Framework.State Framework.Master Framework.Message Framework.SinceMs Framework.Restored Framework.Former Framework.Retired "+
+			"Framework.Owner Totals.Hosts.Tasks TotalsMs TotalsClockMs MaxAgentFailures ExcludeMs Options Spent Summary.Name "+
+			"Exclusions.Failures Exclusions.Drops Exclusions.NotBeforeMs Exclusions.FailedMs")
+	testutil.WritesEveryField(t, new(show(testutil.Filled[fsm.App]())), "Expired AgentExecutors Live Running Draining Cores GPUs "+
 		"Exclusions.ByDriver Exclusions.AgentID Exclusions.Until Nodes Leader LeaderURL HeldBack Problem Waiting DriverID "+
 		"WebUIURL HistoryURL Warnings Cost Forgotten")
 }

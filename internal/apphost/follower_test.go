@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -21,7 +22,7 @@ func (f *fixture) follower() (*Host, *fake.Follower) {
 
 func TestARegistrationThatIsRepeatedOnALaggingNodeGetsItsOwnSecret(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, key := newFixture(t, nil), Request{Key: "a key that is long enough"}
+		f, key := newFixture(t, nil), propose.Request{Key: "a key that is long enough"}
 		other, log := f.follower()
 		first, _, err := f.Register(t.Context(), app("a"), key)
 		f.do(err)
@@ -42,7 +43,7 @@ func TestALaggingNodeKillsAnExecutorThatItHasNotSeenYet(t *testing.T) {
 		other, _ := d.follower()
 		d.offer("a", "o1")
 		synctest.Wait()
-		d.do(other.Kill(t.Context(), "a", []string{"a"}, Request{}))
+		d.do(other.Kill(t.Context(), "a", []string{"a"}, propose.Request{}))
 		if n := d.status("a").AgentExecutors; n != 0 {
 			t.Errorf("%d executors are left", n)
 		}
@@ -56,13 +57,13 @@ func TestNoNodeGivesADriversFrameworkIDOutTwice(t *testing.T) {
 	f.log.Clocked.Store(true)
 	lagging, _ := f.follower()
 	launches := []*fsmpb.Launch{{DriverId: driver, TaskId: driver, AgentId: "a", AgentHost: "h", FrameworkId: "fw-" + driver}}
-	f.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
-	f.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: driver, Name: "d", Cores: 1, MemMib: 1})
-	f.write(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: launches})
+	f.write(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	f.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: driver, Name: "d", Cores: 1, MemMib: 1})
+	f.write(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: launches})
 	_, backup := f.follower()
 	used := make(map[string]bool)
 	register := func(h *Host, id string) {
-		_, _, err := h.Register(t.Context(), app(id, "spark.mesos.driver.frameworkId", "fw-"+driver), Request{Key: id})
+		_, _, err := h.Register(t.Context(), app(id, "spark.mesos.driver.frameworkId", "fw-"+driver), propose.Request{Key: id})
 		f.do(err)
 		a, _ := f.state.App(id)
 		if used[a.Framework.ID] {
@@ -77,6 +78,6 @@ func TestNoNodeGivesADriversFrameworkIDOutTwice(t *testing.T) {
 	register(f.Host, "overtaken")
 	register(lagging, "lagging")
 	fake.Restore(f.state, backup.State)
-	f.write(fsm.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: launches})
+	f.write(fsmpb.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: launches})
 	register(f.Host, "restored")
 }

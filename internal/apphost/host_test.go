@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"errors"
@@ -15,7 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -62,14 +63,14 @@ func wantTimedLaunches(t *testing.T, reg prometheus.Gatherer) {
 func TestAnOperatorIsToldApartFromTheOwner(t *testing.T) {
 	f := newFixture(t, func(*Config) {})
 	for id, c := range map[string]struct {
-		by           Request
+		by           propose.Request
 		reason, want string
 	}{
-		"owner":    {Request{User: "ann", Operator: true}, "", "stopped on request of ann"},
-		"operator": {Request{User: "bob", Operator: true}, "", "stopped on request of bob (an operator)"},
-		"reason":   {Request{User: "bob", Operator: true}, "too large", "too large; stopped on request of bob (an operator)"},
+		"owner":    {propose.Request{User: "ann", Operator: true}, "", "stopped on request of ann"},
+		"operator": {propose.Request{User: "bob", Operator: true}, "", "stopped on request of bob (an operator)"},
+		"reason":   {propose.Request{User: "bob", Operator: true}, "too large", "too large; stopped on request of bob (an operator)"},
 	} {
-		_, _, err := f.Register(t.Context(), app(id), Request{User: "ann"})
+		_, _, err := f.Register(t.Context(), app(id), propose.Request{User: "ann"})
 		f.do(err)
 		f.do(f.Stop(t.Context(), id, c.reason, c.by))
 		if got := f.status(id).Reason; got != c.want {
@@ -79,10 +80,10 @@ func TestAnOperatorIsToldApartFromTheOwner(t *testing.T) {
 	f.register(app("pi"))
 	defer f.lead()()
 	f.in("pi", api.AppRunning)
-	f.do(f.SetTotals(t.Context(), "pi", executors(1), Request{}))
+	f.do(f.SetTotals(t.Context(), "pi", executors(1), propose.Request{}))
 	f.offer("pi", "o1")
-	wait.Until(t, "an executor", func() bool { return f.status("pi").Running == 1 })
-	f.do(f.Kill(t.Context(), "pi", []string{"0"}, Request{User: "bob", Operator: true}))
+	testutil.WaitUntil(t, "an executor", func() bool { return f.status("pi").Running == 1 })
+	f.do(f.Kill(t.Context(), "pi", []string{"0"}, propose.Request{User: "bob", Operator: true}))
 	list, err := f.Executors(f.cfg.State.View(), "pi")
 	if err != nil || list.Executors[0].Reason != "killed on request of bob (an operator)" {
 		t.Errorf(`Executors = %+v, %v, want the first one "killed on request of bob (an operator)"`, list, err)
@@ -98,11 +99,11 @@ func TestAnApplicationRegistersScalesAndStops(t *testing.T) {
 	stop := f.lead()
 	defer stop()
 	f.in("pi", api.AppRunning)
-	f.do(f.SetTotals(t.Context(), "pi", executors(2), Request{}))
+	f.do(f.SetTotals(t.Context(), "pi", executors(2), propose.Request{}))
 	f.offer("pi", "o1")
-	wait.Until(t, "executors", func() bool { return f.status("pi").Running == 2 })
-	f.do(f.Kill(t.Context(), "pi", []string{"0"}, Request{}))
-	wait.Until(t, "the end of one", func() bool { return f.status("pi").Live == 1 })
+	testutil.WaitUntil(t, "executors", func() bool { return f.status("pi").Running == 2 })
+	f.do(f.Kill(t.Context(), "pi", []string{"0"}, propose.Request{}))
+	testutil.WaitUntil(t, "the end of one", func() bool { return f.status("pi").Live == 1 })
 	if again, known := f.register(app("pi")); !known || again.ID != "pi" {
 		t.Errorf("second registration has ID %q, known %t, want pi, already known", again.ID, known)
 	}
@@ -113,20 +114,20 @@ func TestAnApplicationRegistersScalesAndStops(t *testing.T) {
 		t.Errorf("executors gauge = %q, want RUNNING:1", got)
 	}
 	wantTimedLaunches(t, reg)
-	f.do(f.Exclude(t.Context(), "pi", api.AppExclude{Host: "x"}, Request{User: "ann"}))
+	f.do(f.Exclude(t.Context(), "pi", api.AppExclude{Host: "x"}, propose.Request{User: "ann"}))
 	if x := f.status("pi").Exclusions; len(x) != 1 || x[0].Reason != "excluded on request of ann" {
 		t.Errorf(`exclusions = %+v, want one with the reason "excluded on request of ann"`, x)
 	}
-	f.do(f.Stop(t.Context(), "pi", "", Request{User: "ann"}))
-	f.do(f.Stop(t.Context(), "pi", "", Request{}))
+	f.do(f.Stop(t.Context(), "pi", "", propose.Request{User: "ann"}))
+	f.do(f.Stop(t.Context(), "pi", "", propose.Request{}))
 	f.in("pi", api.AppStopped)
 	if st := f.status("pi"); st.Reason != "stopped on request of ann" || st.Live != 0 {
 		t.Errorf(`stopped with reason %q and %d live executors, want "stopped on request of ann" and none`, st.Reason, st.Live)
 	}
-	if err := f.SetTotals(t.Context(), "pi", api.AppTotals{}, Request{}); code(err) != fsm.CodeTerminated {
+	if err := f.SetTotals(t.Context(), "pi", api.AppTotals{}, propose.Request{}); code(err) != fsm.CodeTerminated {
 		t.Errorf("SetTotals after Stop = %v, want CodeTerminated", err)
 	}
-	wait.Until(t, "the entry to be forgotten", func() bool {
+	testutil.WaitUntil(t, "the entry to be forgotten", func() bool {
 		f.Host.mu.Lock()
 		defer f.Host.mu.Unlock()
 		return len(f.entries) <= 1
@@ -145,16 +146,16 @@ func TestExplainSaysWhyAnApplicationGetsNoExecutor(t *testing.T) {
 		"constraints": {[]string{"spark.mesos.constraints", "rack:z"}, nil, 1, "0 of 1 agents have rack:z; largest free: 8 cpus, 16 GiB", "constraint"},
 		"cpus":        {[]string{"spark.executor.cores", "9"}, nil, 1, "0 of 1 agents have 9 cpus free; largest free: 8 cpus, 16 GiB", "cpus"},
 		"memory":      {[]string{"spark.executor.memory", "20g"}, nil, 1, "0 of 1 agents have 22 GiB free; largest free: 8 cpus, 16 GiB", "mem"},
-		"excluded": {nil, func(id string) { f.do(f.Exclude(t.Context(), id, api.AppExclude{Host: "h"}, Request{})) }, 1,
+		"excluded": {nil, func(id string) { f.do(f.Exclude(t.Context(), id, api.AppExclude{Host: "h"}, propose.Request{})) }, 1,
 			"1 agent is excluded", "excluded"},
 		"driver-away": {nil, func(id string) { f.do(f.Away(t.Context(), id)) }, 1, "no host may be used: its driver is away", ""},
 		"limit":       {[]string{"spark.cores.max", "1"}, nil, 1, "spark.cores.max=1 is reached", ""},
-		"enough":      {nil, func(id string) { f.do(f.SetTotals(t.Context(), id, executors(1), Request{})) }, 1, "", ""},
+		"enough":      {nil, func(id string) { f.do(f.SetTotals(t.Context(), id, executors(1), propose.Request{})) }, 1, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f = newFixture(t, func(c *Config) { c.Role = "spark" })
 			f.register(app(name, c.properties...))
-			f.do(f.SetTotals(t.Context(), name, executors(2), Request{}))
+			f.do(f.SetTotals(t.Context(), name, executors(2), propose.Request{}))
 			if c.before != nil {
 				c.before(name)
 			}
@@ -165,7 +166,7 @@ func TestExplainSaysWhyAnApplicationGetsNoExecutor(t *testing.T) {
 				f.offer(name, fmt.Sprint("o", i))
 			}
 			var got api.Placement
-			wait.Until(t, "the reason "+c.want, func() bool {
+			testutil.WaitUntil(t, "the reason "+c.want, func() bool {
 				var err error
 				got, err = f.Explain(name)
 				return err == nil && (got.Reason == c.want || c.rule == "" && c.want != "" && strings.HasPrefix(got.Reason, c.want))
@@ -184,20 +185,20 @@ func TestExplainSaysWhyAnApplicationGetsNoExecutor(t *testing.T) {
 func TestExplainReportsTheExclusionOfAFullAgent(t *testing.T) {
 	f := newFixture(t, nil)
 	f.register(app("a", "spark.executor.cores", "9"))
-	f.do(f.SetTotals(t.Context(), "a", executors(1), Request{}))
+	f.do(f.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 	defer f.lead()()
 	f.in("a", api.AppRunning)
 	f.offer("a", "o1")
 	for _, want := range []string{"0 of 1 agents have 9 cpus free; largest free: 8 cpus, 16 GiB", "1 agent is excluded"} {
 		var got api.Placement
-		wait.Until(t, want, func() bool {
+		testutil.WaitUntil(t, want, func() bool {
 			got, _ = f.Explain("a")
 			return got.Agents == 1
 		})
 		if got.Reason != want {
 			t.Errorf("%s\nwant %s", got.Reason, want)
 		}
-		f.do(f.Exclude(t.Context(), "a", api.AppExclude{Host: "h"}, Request{}))
+		f.do(f.Exclude(t.Context(), "a", api.AppExclude{Host: "h"}, propose.Request{}))
 	}
 }
 
@@ -226,14 +227,14 @@ func TestRequestsForUnknownApplicationsReturnNotFound(t *testing.T) {
 	f := newFixture(t, nil)
 	ctx := t.Context()
 	// One that a program runs by itself on the same log.
-	f.write(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "library"})
+	f.write(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "library"})
 	for _, id := range []string{"nobody", "library"} {
 		for what, err := range map[string]error{
-			"totals":  f.SetTotals(ctx, id, api.AppTotals{}, Request{}),
-			"kill":    f.Kill(ctx, id, []string{"0"}, Request{}),
-			"exclude": f.Exclude(ctx, id, api.AppExclude{Host: "h"}, Request{}),
-			"admit":   f.Admit(ctx, id, "h", Request{}),
-			"stop":    f.Stop(ctx, id, "", Request{}),
+			"totals":  f.SetTotals(ctx, id, api.AppTotals{}, propose.Request{}),
+			"kill":    f.Kill(ctx, id, []string{"0"}, propose.Request{}),
+			"exclude": f.Exclude(ctx, id, api.AppExclude{Host: "h"}, propose.Request{}),
+			"admit":   f.Admit(ctx, id, "h", propose.Request{}),
+			"stop":    f.Stop(ctx, id, "", propose.Request{}),
 			"heard":   f.Heard(ctx, id),
 		} {
 			if !errors.Is(err, ErrNotFound) {
@@ -254,30 +255,30 @@ func TestInvalidRequestsAreRefusedWithTheirField(t *testing.T) {
 	f.register(app("a", "spark.cores.max", "4"))
 	ctx := t.Context()
 	for field, err := range map[string]error{
-		"executors":      f.Kill(ctx, "a", nil, Request{}),
-		"host":           f.Exclude(ctx, "a", api.AppExclude{}, Request{}),
-		"durationMs":     f.Exclude(ctx, "a", api.AppExclude{Host: "h", DurationMs: -1}, Request{}),
-		"reason":         f.Exclude(ctx, "a", api.AppExclude{Host: "h", Reason: strings.Repeat("r", 1025)}, Request{}),
-		"totals.cores":   f.SetTotals(ctx, "a", api.AppTotals{Totals: []api.ProfileTotal{{Profile: 1, Total: 1, Cores: 5}}}, Request{}),
-		"totals.profile": f.SetTotals(ctx, "a", api.AppTotals{Totals: []api.ProfileTotal{{Total: 1, Cores: 1}}}, Request{}),
-		"hosts":          f.SetTotals(ctx, "a", api.AppTotals{Hosts: map[string]int{strings.Repeat("h", 300): 1}}, Request{}),
+		"executors":      f.Kill(ctx, "a", nil, propose.Request{}),
+		"host":           f.Exclude(ctx, "a", api.AppExclude{}, propose.Request{}),
+		"durationMs":     f.Exclude(ctx, "a", api.AppExclude{Host: "h", DurationMs: -1}, propose.Request{}),
+		"reason":         f.Exclude(ctx, "a", api.AppExclude{Host: "h", Reason: strings.Repeat("r", 1025)}, propose.Request{}),
+		"totals.cores":   f.SetTotals(ctx, "a", api.AppTotals{Totals: []api.ProfileTotal{{Profile: 1, Total: 1, Cores: 5}}}, propose.Request{}),
+		"totals.profile": f.SetTotals(ctx, "a", api.AppTotals{Totals: []api.ProfileTotal{{Total: 1, Cores: 1}}}, propose.Request{}),
+		"hosts":          f.SetTotals(ctx, "a", api.AppTotals{Hosts: map[string]int{strings.Repeat("h", 300): 1}}, propose.Request{}),
 	} {
 		var invalid *InvalidError
 		if !errors.As(err, &invalid) || invalid.Field != field {
 			t.Errorf("invalid %s: got error %v, want an InvalidError for that field", field, err)
 		}
 	}
-	if err := f.SetTotals(ctx, "a", executors(-1), Request{}); code(err) != fsm.CodeMalformed {
+	if err := f.SetTotals(ctx, "a", executors(-1), propose.Request{}); code(err) != fsm.CodeMalformed {
 		t.Errorf("a negative total: %v", err)
 	}
-	if err := f.Kill(ctx, "a", []string{"0"}, Request{}); code(err) != fsm.CodeNotFound {
+	if err := f.Kill(ctx, "a", []string{"0"}, propose.Request{}); code(err) != fsm.CodeNotFound {
 		t.Errorf("an executor that never was: %v", err)
 	}
 }
 
 func TestARequestWithAKeyIsCarriedOutOnce(t *testing.T) {
 	f := newFixture(t, nil)
-	r := Request{Key: "k"}
+	r := propose.Request{Key: "k"}
 	a := app("")
 	first, known, err := f.Register(t.Context(), a, r)
 	f.do(err)
@@ -307,18 +308,19 @@ func TestAnIDCannotBeReusedForAnotherApplication(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.MaxApplications = 2 })
 	f.register(app("a"))
 	withSecret := app("a", "spark.mesos.secret", "s3cret", "spark.mesos.principal", "p")
-	if _, _, err := f.Register(t.Context(), withSecret, Request{}); code(err) != fsm.CodeConflict || strings.Contains(err.Error(), "s3cret") {
+	if _, _, err := f.Register(t.Context(), withSecret, propose.Request{}); code(err) != fsm.CodeConflict ||
+		strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("registering an ID with other settings = %v, want CodeConflict without the secret", err)
 	}
 	f.register(app("b"))
-	if _, _, err := f.Register(t.Context(), app("c"), Request{}); code(err) != fsm.CodeQueueFull {
+	if _, _, err := f.Register(t.Context(), app("c"), propose.Request{}); code(err) != fsm.CodeQueueFull {
 		t.Errorf("registering beyond the limit = %v, want CodeQueueFull", err)
 	}
-	f.do(f.Stop(t.Context(), "a", "", Request{}))
+	f.do(f.Stop(t.Context(), "a", "", propose.Request{}))
 	defer f.lead()()
 	f.in("a", api.AppStopped)
 	f.register(app("c"))
-	if _, _, err := f.Register(t.Context(), app("a"), Request{}); code(err) != fsm.CodeTerminated {
+	if _, _, err := f.Register(t.Context(), app("a"), propose.Request{}); code(err) != fsm.CodeTerminated {
 		t.Errorf("registering the ID of a stopped application = %v, want CodeTerminated", err)
 	}
 }
@@ -329,20 +331,20 @@ func TestOneApplicationThatCannotRunDoesNotHoldUpAnother(t *testing.T) {
 	f.register(app("refused"))
 	f.register(app("good"))
 	// Earlier versions of this program took these in.
-	f.write(fsm.NumberHostApp, &fsmpb.HostApp{
+	f.write(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{AppId: "broken", Spec: []byte("{")}, FailoverTimeoutMs: 600_000,
 	})
-	f.write(fsm.NumberHostApp, &fsmpb.HostApp{
+	f.write(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{AppId: "broken-in-mesos", Spec: []byte("{"), FrameworkId: "fw"}, FailoverTimeoutMs: 600_000,
 	})
 	defer f.lead()()
 	f.in("good", api.AppRunning)
 	for id, why := range map[string]string{"refused": "principal", "broken": "", "broken-in-mesos": ""} {
-		wait.Until(t, "the problem of "+id, func() bool {
+		testutil.WaitUntil(t, "the problem of "+id, func() bool {
 			problem := f.status(id).Problem
 			return problem != "" && strings.Contains(problem, why)
 		})
-		f.do(f.Stop(t.Context(), id, "", Request{}))
+		f.do(f.Stop(t.Context(), id, "", propose.Request{}))
 		f.in(id, api.AppStopped)
 	}
 }
@@ -378,7 +380,7 @@ func TestAnApplicationWhoseFrameworkIsGoneWaitsQuietly(t *testing.T) {
 		if after := f.log.Entries(); after != before {
 			t.Errorf("%d log entries came while nothing happened", after-before)
 		}
-		f.do(f.Stop(t.Context(), "a", "", Request{}))
+		f.do(f.Stop(t.Context(), "a", "", propose.Request{}))
 		f.in("a", api.AppStopped)
 	})
 }
@@ -393,7 +395,7 @@ func TestAChangeReachesOnlyItsOwnApplicationAmongMany(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range many {
 		wg.Go(func() {
-			if _, _, err := f.Register(t.Context(), app(id(i)), Request{}); err != nil {
+			if _, _, err := f.Register(t.Context(), app(id(i)), propose.Request{}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -403,14 +405,14 @@ func TestAChangeReachesOnlyItsOwnApplicationAmongMany(t *testing.T) {
 		f.in(id(i), api.AppRunning)
 	}
 	stop()
-	f.do(f.SetTotals(t.Context(), id(7), executors(1), Request{})) // while nobody leads
+	f.do(f.SetTotals(t.Context(), id(7), executors(1), propose.Request{})) // while nobody leads
 	defer f.lead()()
 	for i := range many {
 		a, _ := f.state.App(id(i))
-		wait.Until(t, "a subscription", func() bool { return f.entry(a).backend.Status().Subscribed })
+		testutil.WaitUntil(t, "a subscription", func() bool { return f.entry(a).backend.Status().Subscribed })
 	}
 	f.offer(id(7), "o")
-	wait.Until(t, "an executor", func() bool { return f.status(id(7)).Running == 1 })
+	testutil.WaitUntil(t, "an executor", func() bool { return f.status(id(7)).Running == 1 })
 	for i := range many {
 		if i != 7 {
 			f.Host.mu.Lock()
@@ -453,19 +455,19 @@ func TestAnApplicationEndsWithItsAttemptOfADriver(t *testing.T) {
 		launch := func(attempt uint32) {
 			t.Helper()
 			task := fsm.TaskID(driver, attempt)
-			f.write(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+			f.write(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 				DriverId: driver, Attempt: attempt, TaskId: task, AgentId: "a", AgentHost: "h", FrameworkId: "fw-" + task,
 			}}})
 			f.register(app(fmt.Sprint("attempt", attempt), "spark.mesos.driver.frameworkId", "fw-"+task))
 		}
-		f.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
-		f.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: driver, Name: "d", Cores: 1, MemMib: 1, Supervise: true})
+		f.write(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+		f.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: driver, Name: "d", Cores: 1, MemMib: 1, Supervise: true})
 		launch(0)
 		f.register(app("other", "spark.mesos.driver.frameworkId", "fw-driver-of-mine"))
 		defer f.lead()()
 		time.Sleep(time.Minute)
 		f.in("attempt0", api.AppRunning)
-		f.write(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: driver, State: int32(fsm.TaskFailed)}}})
+		f.write(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: driver, State: int32(fsmpb.TaskFailed)}}})
 		time.Sleep(time.Minute)
 		if st := f.status("attempt0"); st.State != api.AppStopped || st.Reason != "its driver has ended" {
 			t.Errorf("the first attempt's application is %s (%q), want it stopped because its driver has ended", st.State, st.Reason)
@@ -497,7 +499,7 @@ func TestHeartbeatTimeoutCountsOnlyTimeThatTheLeaderObserved(t *testing.T) {
 	if fmt.Sprint(got) != "[0 0 0 0 1 1]" {
 		t.Errorf("applications timed out at each check = %v, want [0 0 0 0 1 1]", got)
 	}
-	f.do(f.Stop(t.Context(), "a", "", Request{}))
+	f.do(f.Stop(t.Context(), "a", "", propose.Request{}))
 	if due, _ := l.checkHeartbeats(silences, time.Hour); len(due) != 0 || len(silences) != 0 {
 		t.Errorf("after Stop, %v timed out and %v is tracked, want both empty", due, silences)
 	}

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"fmt"
@@ -13,9 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -27,23 +28,23 @@ func TestExcludedHostsComeWithTheTotals(t *testing.T) {
 	want.ExcludedHosts = []string{"h", "other"}
 	stop := f.lead()
 	f.in("a", api.AppRunning)
-	f.do(f.SetTotals(t.Context(), "a", want, Request{}))
+	f.do(f.SetTotals(t.Context(), "a", want, propose.Request{}))
 	stop()
 	f.mesos = make(map[string]*fake.Mesos)
 	defer f.lead()()
-	wait.Until(t, "the next subscription", func() bool {
+	testutil.WaitUntil(t, "the next subscription", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return f.mesos["a"] != nil
 	})
 	f.offer("a", "o1")
-	wait.Until(t, "the problem", func() bool { return strings.Contains(f.status("a").Problem, "are excluded") })
-	if x := f.status("a").Exclusions; len(x) != 2 || x[0].Host != "h" || x[0].Reason != fsm.ExcludedByDriver {
+	testutil.WaitUntil(t, "the problem", func() bool { return strings.Contains(f.status("a").Problem, "are excluded") })
+	if x := f.status("a").Exclusions; len(x) != 2 || x[0].Host != "h" || x[0].Reason != fsmpb.ExcludedByDriver {
 		t.Errorf("exclusions = %+v, want 2, starting with host h excluded by the driver", x)
 	}
-	f.do(f.SetTotals(t.Context(), "a", api.AppTotals{ExcludedHosts: []string{"other"}}, Request{}))
+	f.do(f.SetTotals(t.Context(), "a", api.AppTotals{ExcludedHosts: []string{"other"}}, propose.Request{}))
 	f.offer("a", "o2")
-	wait.Until(t, "an executor", func() bool { return f.status("a").Running == 1 })
+	testutil.WaitUntil(t, "an executor", func() bool { return f.status("a").Running == 1 })
 }
 
 // Older members only know the names of preferred hosts.
@@ -54,7 +55,7 @@ func TestPreferredHostsComeWithTheTotals(t *testing.T) {
 		Totals: []api.ProfileTotal{{Total: 1}, {Profile: 1, Total: 1}}, Hosts: map[string]int{"h2": 3, "none": 0},
 		ProfileHosts: map[uint32]map[string]int{1: {"h1": 1}},
 	}
-	f.do(f.SetTotals(t.Context(), "a", want, Request{}))
+	f.do(f.SetTotals(t.Context(), "a", want, propose.Request{}))
 	a, _ := f.cfg.State.App("a")
 	assert.Equal(t, "the totals have a time", a.TotalsClockMs != 0, true)
 	assert.Equal(t, "the hosts of the second total", len(a.Totals[1].Hosts), 1)
@@ -68,9 +69,9 @@ func TestTheDriverIsNotifiedOfMaintenance(t *testing.T) {
 	f.register(app("a"))
 	defer f.lead()()
 	f.in("a", api.AppRunning)
-	f.do(f.SetTotals(t.Context(), "a", executors(1), Request{}))
+	f.do(f.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 	f.offer("a", "o1")
-	wait.Until(t, "an executor", func() bool { return f.status("a").Running == 1 })
+	testutil.WaitUntil(t, "an executor", func() bool { return f.status("a").Running == 1 })
 
 	soon := time.Now().Add(50 * time.Minute).Truncate(time.Millisecond)
 	next := f.state.Feed().Next()
@@ -84,7 +85,7 @@ func TestTheDriverIsNotifiedOfMaintenance(t *testing.T) {
 			OfferID: mesos.OfferID{Value: c.id}, AgentID: &mesos.AgentID{Value: "a"}, Unavailability: *beginning(c.at),
 		}}}
 		var got fake.Call
-		wait.Until(t, "the answer to "+c.id, func() (found bool) {
+		testutil.WaitUntil(t, "the answer to "+c.id, func() (found bool) {
 			got, found = m.Next("ACCEPT_INVERSE", "DECLINE_INVERSE")
 			return found
 		})
@@ -101,14 +102,14 @@ func TestTheDriverIsNotifiedOfMaintenance(t *testing.T) {
 		t.Errorf("event = %+v, want executor 0 RUNNING with maintenance at %v", e, soon)
 	}
 
-	f.do(f.SetTotals(t.Context(), "a", executors(2), Request{}))
+	f.do(f.SetTotals(t.Context(), "a", executors(2), propose.Request{}))
 	f.offerUntil("a", "o2", beginning(soon))
-	wait.Until(t, "the problem", func() bool { return strings.Contains(f.status("a").Problem, "maintenance") })
+	testutil.WaitUntil(t, "the problem", func() bool { return strings.Contains(f.status("a").Problem, "maintenance") })
 	if why, err := f.Explain("a"); err != nil || why.Agents != 1 || why.HeldBack[0].Rule != "maintenance" {
 		t.Errorf("Explain = %+v, %v, want 1 agent, held back by maintenance", why, err)
 	}
 	f.offerUntil("a", "o3", beginning(soon.Add(time.Hour)))
-	wait.Until(t, "another executor", func() bool { return f.status("a").Running == 2 })
+	testutil.WaitUntil(t, "another executor", func() bool { return f.status("a").Running == 2 })
 }
 
 func beginning(at time.Time) *mesos.Unavailability {
@@ -130,25 +131,25 @@ func TestOperatorAndDriverExclusionsAreIndependent(t *testing.T) {
 			t.Errorf("after %s: %q, want %q", after, got, want)
 		}
 	}
-	f.do(f.Exclude(ctx, "a", everything, Request{}))
+	f.do(f.Exclude(ctx, "a", everything, propose.Request{}))
 	f.do(f.Away(ctx, "a"))
 	excluded("the driver has gone", "* its driver is away true", "* repairs false")
 	f.do(f.Heard(ctx, "a"))
-	f.do(f.SetTotals(ctx, "a", api.AppTotals{ExcludedHosts: []string{"h"}}, Request{}))
+	f.do(f.SetTotals(ctx, "a", api.AppTotals{ExcludedHosts: []string{"h"}}, propose.Request{}))
 	excluded("it is back", "* repairs false", "h excluded by its driver true")
 	f.do(f.Away(ctx, "a"))
-	f.do(f.Admit(ctx, "a", backend.AnyHost, Request{}))
-	f.do(f.Admit(ctx, "a", "h", Request{}))
+	f.do(f.Admit(ctx, "a", backend.AnyHost, propose.Request{}))
+	f.do(f.Admit(ctx, "a", "h", propose.Request{}))
 	excluded("the operator admits all", "* its driver is away true", "h excluded by its driver true")
 	f.do(f.Heard(ctx, "a"))
-	f.do(f.SetTotals(ctx, "a", api.AppTotals{ExcludedHosts: []string{}}, Request{}))
+	f.do(f.SetTotals(ctx, "a", api.AppTotals{ExcludedHosts: []string{}}, propose.Request{}))
 	excluded("the driver does, too")
 }
 
 func TestTheStatusNamesWhoRegistered(t *testing.T) {
 	f := newFixture(t, nil)
 	for _, user := range []string{"ann\xff", "bob"} { // the first one counts
-		_, _, err := f.Register(t.Context(), app("a"), Request{User: user})
+		_, _, err := f.Register(t.Context(), app("a"), propose.Request{User: user})
 		assert.NoError(t, err)
 	}
 	assert.Equal(t, "who has registered it", f.status("a").RegisteredBy, "ann\uFFFD")
@@ -159,7 +160,7 @@ func TestTheStatusNamesWhoRegistered(t *testing.T) {
 func TestADriverThatReturnsAfterAnUpgradeClearsItsExclusion(t *testing.T) {
 	f := newFixture(t, nil)
 	f.register(app("a"))
-	f.write(fsm.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "a", Host: backend.AnyHost, Reason: api.DriverAway}) // as before set 6
+	f.write(fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: "a", Host: backend.AnyHost, Reason: api.DriverAway}) // as before set 6
 	assert.Equal(t, "the exclusions", len(f.status("a").Exclusions), 1)
 	f.do(f.Heard(t.Context(), "a"))
 	if left := f.status("a").Exclusions; len(left) > 0 {

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 )
 
 // This file has what a host does while its node leads. One goroutine reads the changes of the state, starts the backend
@@ -109,7 +109,7 @@ func (l *leadership) start(ctx context.Context, a *fsm.App) {
 	if !a.Hosted() || a.Over() {
 		return
 	}
-	defer progress.Busy(ctx, "the start of an application")()
+	defer syncutil.Busy(ctx, "the start of an application")()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.running[a.ID] != nil {
@@ -157,7 +157,7 @@ func (l *leadership) stopDisallowed(ctx context.Context, a *fsm.App) {
 	stop := &fsmpb.StopApp{AppId: a.ID, Reason: reason}
 	w := framework.Writer{Log: l.host.cfg.Log, Term: l.term, Clock: l.host.cfg.Clock}
 	for {
-		if _, err := w.Write(ctx, fsm.NumberStopApp, stop); err == nil || !retry.Sleep(ctx, 100*time.Millisecond) {
+		if _, err := w.Write(ctx, fsmpb.NumberStopApp, stop); err == nil || !retry.Sleep(ctx, 100*time.Millisecond) {
 			return
 		}
 	}

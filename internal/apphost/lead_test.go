@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -26,12 +27,12 @@ func TestAHostActsOnChangesThatItsFeedHasLost(t *testing.T) {
 		f := newFixture(t, nil)
 		f.register(app("a"))
 		defer f.lead()()
-		f.do(f.SetTotals(t.Context(), "a", executors(1), Request{}))
+		f.do(f.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 		synctest.Wait()
 		f.offer("a", "o")
 		m := f.mesos["a"]
 		f.log.WithoutFeed(func() {
-			f.do(f.Kill(t.Context(), "a", []string{"0"}, Request{}))
+			f.do(f.Kill(t.Context(), "a", []string{"0"}, propose.Request{}))
 			f.register(app("b"))
 		})
 		f.in("b", api.AppRunning)
@@ -45,11 +46,11 @@ func TestAHostLeavesOtherApplicationsInItsLogAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, realClock)
 		for _, id := range []string{"running", "stopped"} {
-			f.write(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: id})
+			f.write(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: id})
 			subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: id}
-			f.write(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: id, Event: subscribed})
+			f.write(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: id, Event: subscribed})
 		}
-		f.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "stopped"})
+		f.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "stopped"})
 		f.log.Intercept(func(context.Context) error {
 			t.Error("the host writes to the log")
 			time.Sleep(time.Minute)
@@ -158,7 +159,7 @@ func TestTheHostOfARetiredClusterLeavesMesos(t *testing.T) {
 		s := newSharing(t, 8, 64000)
 		s.add("a")
 		synctest.Wait()
-		s.write(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+		s.write(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 		synctest.Wait()
 		select {
 		case <-s.mesosOf("a").Ended:
@@ -173,7 +174,7 @@ func TestADriverDoesNotTimeOutWhileItMayReportToAnotherCluster(t *testing.T) {
 		f := newFixture(t, nil)
 		f.log.Clocked.Store(true)
 		st, _ := f.register(app("a"))
-		f.write(fsm.NumberSetOwner, &fsmpb.SetOwner{AppId: "a", FrameworkId: st.ApplicationID, Unconfirmed: unconfirmed})
+		f.write(fsmpb.NumberSetOwner, &fsmpb.SetOwner{AppId: "a", FrameworkId: st.ApplicationID, Unconfirmed: unconfirmed})
 		l, silences := &leadership{host: f.Host}, make(map[string]silence)
 		l.checkHeartbeats(silences, 0)
 		timedOut, _ := l.checkHeartbeats(silences, time.Hour)

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"testing"
@@ -6,8 +6,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestTheNextLeaderReplacesALeavingExecutorOnlyIfItMovesItsData(t *testing.T) {
@@ -35,23 +36,23 @@ func TestTheNextLeaderReplacesALeavingExecutorOnlyIfItMovesItsData(t *testing.T)
 			stop := f.lead()
 			defer stop()
 			f.in("a", api.AppRunning)
-			f.do(f.SetTotals(t.Context(), "a", executors(1), Request{}))
+			f.do(f.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 			f.offer("a", "o1")
-			wait.Until(t, "an executor", func() bool { return f.status("a").Running == 1 })
+			testutil.WaitUntil(t, "an executor", func() bool { return f.status("a").Running == 1 })
 			first := current()
 			first.Update("0", "a", mesos.TASK_KILLING, func(st *mesos.TaskStatus) { st.Reason = mesos.REASON_AGENT_DRAINING.Enum() })
-			wait.Until(t, "the notice", func() bool {
+			testutil.WaitUntil(t, "the notice", func() bool {
 				e, _ := f.state.Executor("a", "0")
 				return e.LeaveReason != ""
 			})
 
 			stop()
 			defer f.lead()()
-			wait.Until(t, "the next subscription", func() bool { return current() != first })
+			testutil.WaitUntil(t, "the next subscription", func() bool { return current() != first })
 			current().Update("0", "a", mesos.TASK_KILLING, func(st *mesos.TaskStatus) { st.Reason, st.UUID = mesos.REASON_RECONCILIATION.Enum(), nil })
 			f.offer("a", "o2")
 			var got fake.Call
-			wait.Until(t, "the answer to the offer", func() (found bool) {
+			testutil.WaitUntil(t, "the answer to the offer", func() (found bool) {
 				got, found = current().Next("ACCEPT", "DECLINE")
 				return found
 			})

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -15,13 +15,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 // fixture is a host that leads, on a fake Mesos.
 type fixture struct {
@@ -100,7 +102,7 @@ func app(id string, props ...string) api.Application {
 
 func (f *fixture) register(a api.Application) (st api.AppRegistration, known bool) {
 	f.t.Helper()
-	st, known, err := f.Register(f.t.Context(), a, Request{})
+	st, known, err := f.Register(f.t.Context(), a, propose.Request{})
 	f.do(err)
 	return st, known
 }
@@ -109,9 +111,9 @@ func (f *fixture) register(a api.Application) (st api.AppRegistration, known boo
 func executors(n int64) api.AppTotals { return api.AppTotals{Totals: []api.ProfileTotal{{Total: n}}} }
 
 // write puts a command into the log that no method of the host writes.
-func (f *fixture) write(n fsm.Number, body proto.Message) {
+func (f *fixture) write(n fsmpb.Number, body proto.Message) {
 	f.t.Helper()
-	r, err := f.propose(f.t.Context(), n, f.stamp("", Request{}), body, nil)
+	r, err := f.propose(f.t.Context(), n, f.stamp("", propose.Request{}), body, nil)
 	f.do(cmp.Or(err, fsm.ResultError(r)))
 }
 
@@ -131,7 +133,7 @@ func (f *fixture) status(id string) api.AppStatus {
 
 func (f *fixture) in(id, want string) {
 	f.t.Helper()
-	wait.Until(f.t, id+" to be "+want, func() bool { return f.status(id).State == want })
+	testutil.WaitUntil(f.t, id+" to be "+want, func() bool { return f.status(id).State == want })
 }
 
 func (f *fixture) offer(name, id string) { f.offerUntil(name, id, nil) }

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"bytes"
@@ -30,8 +30,8 @@ func (c *Config) checkQueue(name string) error {
 	return nil
 }
 
-// checkDriverQueue rejects a new application in client mode that names a separated queue with the property for drivers. It
-// would run in the queue actual instead, without the protection that its user expects. Other queues only cause a queueWarning.
+// checkDriverQueue rejects a new application in client mode if its ignoredQueue is private or has a Unix user, because it would
+// run without the protection that its user expects. Any other ignored queue only causes a queueWarning.
 func checkDriverQueue(v *fsm.View, properties map[string]string, actual string) error {
 	wanted := ignoredQueue(properties, actual)
 	if q := v.Quota(wanted, ""); !q.GetPrivate() && q.GetTaskUser() == "" {
@@ -41,7 +41,8 @@ func checkDriverQueue(v *fsm.View, properties map[string]string, actual string) 
 		"set %s=%s instead", fsm.Account{Queue: wanted}, sparkconf.AppQueue.Name, wanted))
 }
 
-// ignoredQueue returns the queue that an application in the queue actual names in vain, with the property for drivers, or "".
+// ignoredQueue returns the queue that an application names only with sparkconf.Queue, which has no effect in client mode. It
+// returns "" if there is none, or if that is actual, the queue in which the application runs.
 func ignoredQueue(properties map[string]string, actual string) string {
 	if wanted := properties[sparkconf.Queue.Name]; wanted != actual && properties[sparkconf.AppQueue.Name] == "" {
 		return wanted

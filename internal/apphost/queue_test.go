@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"slices"
@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -43,11 +44,11 @@ func TestAnApplicationThatNamesNoQueueGetsTheDefault(t *testing.T) {
 
 func TestAnotherDefaultQueueMovesNoApplication(t *testing.T) {
 	for _, first := range []string{"", "notebooks"} {
-		for id, r := range map[string]Request{"pi": {}, "": {Key: "key"}} {
+		for id, r := range map[string]propose.Request{"pi": {}, "": {Key: "key"}} {
 			f := withDefaultQueue(t, first)
 			before, _, err := f.Register(t.Context(), app(id), r)
 			f.do(err)
-			f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", AllowedUsers: []string{"ann"}}})
+			f.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", AllowedUsers: []string{"ann"}}})
 			f.cfg.DefaultQueue = "etl"
 			f.do(f.Heard(t.Context(), before.ID))
 			again, known, err := f.Register(t.Context(), app(id), r)
@@ -60,12 +61,12 @@ func TestAnotherDefaultQueueMovesNoApplication(t *testing.T) {
 
 func TestARestrictedDefaultQueueRefusesOtherUsers(t *testing.T) {
 	f := withDefaultQueue(t, "notebooks")
-	f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "notebooks", AllowedUsers: []string{"ann"}}})
-	_, _, err := f.Register(t.Context(), app("of-bob"), Request{User: "bob"})
+	f.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "notebooks", AllowedUsers: []string{"ann"}}})
+	_, _, err := f.Register(t.Context(), app("of-bob"), propose.Request{User: "bob"})
 	if code(err) != fsm.CodeForbidden || !strings.Contains(err.Error(), "'notebooks'") || !strings.Contains(err.Error(), appQueue) {
 		t.Errorf("Register = %v, want a refusal that names the queue and %s", err, appQueue)
 	}
-	_, _, err = f.Register(t.Context(), app("of-ann"), Request{User: "ann"})
+	_, _, err = f.Register(t.Context(), app("of-ann"), propose.Request{User: "ann"})
 	f.do(err)
 	f.register(app("elsewhere", appQueue, "etl"))
 	f.launchDriver("driver-1", "f-w-driver-1")
@@ -108,10 +109,10 @@ func TestTheQueuePropertyOfDriversCausesAWarningInClientMode(t *testing.T) {
 
 func TestOnlyExecutorsWithTheUnixUserOfAQueueKeepTheirFilesPrivate(t *testing.T) {
 	f := withDefaultQueue(t, "")
-	f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TaskUser: "u-etl", AllowedUsers: []string{"ann"}}})
+	f.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TaskUser: "u-etl", AllowedUsers: []string{"ann"}}})
 	for _, queue := range []string{"etl", "notebooks"} {
 		spec := app(queue, appQueue, queue, "spark.mesos.uris", "/plans", "spark.mesos.fetcherCache.enable", "true")
-		_, _, err := f.Register(t.Context(), spec, Request{User: "ann"})
+		_, _, err := f.Register(t.Context(), spec, propose.Request{User: "ann"})
 		f.do(err)
 		a, _ := f.cfg.State.App(queue)
 		command := assert.Must(f.Settings(a).Command(backend.ExecutorSpec{AppID: "a", ExecutorID: "0", Host: "h"}))
@@ -124,13 +125,13 @@ func TestTheIDOfAPrivateApplicationDoesNotRevealItsName(t *testing.T) {
 	const random = "-0b0e7a52-3c1d-4f6a-9d58-2f1e0c7b6a43"
 	f := withDefaultQueue(t, "etl")
 	register := func(id string, properties ...string) error {
-		_, _, err := f.Register(t.Context(), app(id, properties...), Request{User: "ann"})
+		_, _, err := f.Register(t.Context(), app(id, properties...), propose.Request{User: "ann"})
 		return err
 	}
 	f.do(register("before" + random))
 	f.launchDriver("driver-1", "f-w-driver-1")
 	for _, queue := range []string{"etl", "default"} {
-		f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: queue, Private: true, AllowedUsers: []string{"ann"}}})
+		f.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: queue, Private: true, AllowedUsers: []string{"ann"}}})
 	}
 	assert.NoError(t, register("before"+random)) // a retry
 	assert.ErrorContains(t, register("layoffs"+random), "'id': ")
@@ -144,13 +145,13 @@ func TestTheQueuePropertyOfDriversIsRefusedInClientModeIfThatQueueIsSeparated(t 
 	for _, q := range []*fsm.Quota{{Private: true}, {TaskUser: "u-etl"}} {
 		f := withDefaultQueue(t, "")
 		register := func(id string, properties ...string) error {
-			_, _, err := f.Register(t.Context(), app(id, append(properties, driverQueue, "etl")...), Request{User: "ann"})
+			_, _, err := f.Register(t.Context(), app(id, append(properties, driverQueue, "etl")...), propose.Request{User: "ann"})
 			return err
 		}
 		f.do(register("before"))
 		f.launchDriver("driver-1", "f-w-driver-1")
 		q.Queue, q.AllowedUsers = "etl", []string{"ann"}
-		f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
+		f.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
 		assert.ErrorContains(t, register("mistaken"), "set "+appQueue+"=etl instead")
 		assert.NoError(t, register("before")) // a retry
 		assert.NoError(t, register("both", appQueue, "etl"))

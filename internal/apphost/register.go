@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -34,7 +35,7 @@ import (
 // with CodeConflict if the id exists with different content, CodeTerminated if it belongs to a stopped
 // application, CodeQueueFull if Config.MaxApplications is reached, CodeFrameworkID if
 // `spark.mesos.driver.frameworkId` is in use, or CodeForbidden if the user may not use the queue.
-func (h *Host) Register(ctx context.Context, a api.Application, r Request) (out api.AppRegistration, known bool, err error) {
+func (h *Host) Register(ctx context.Context, a api.Application, r propose.Request) (out api.AppRegistration, known bool, err error) {
 	// Validate the application before anything is committed. The backend is created only to check the properties, and
 	// is then dropped.
 	s, err := h.cfg.complete(&a)
@@ -136,7 +137,7 @@ func namedQueue(a *api.Application) string {
 // hasFrameworkID tells whether that request names a framework ID. If the ID belongs to a driver in cluster mode, the
 // application gets a variant that no other application of that driver has had, because Mesos would refuse a used one.
 func (h *Host) commitRegistration(
-	ctx context.Context, c *fsmpb.HostApp, properties map[string]string, r Request, fingerprint uint64, hasFrameworkID bool,
+	ctx context.Context, c *fsmpb.HostApp, properties map[string]string, r propose.Request, fingerprint uint64, hasFrameworkID bool,
 ) (*fsmpb.Result, error) {
 	wanted := c.App.FrameworkId
 	for attempt, kind := 1, "register"; ; attempt++ {
@@ -161,7 +162,7 @@ func (h *Host) commitRegistration(
 		}
 		stamp := h.stamp(kind, r)
 		stamp.Fingerprint = fingerprint
-		res, err := h.propose(ctx, fsm.NumberHostApp, stamp, c, r.Trace)
+		res, err := h.propose(ctx, fsmpb.NumberHostApp, stamp, c, r.Trace)
 		if err != nil || !ofDriver || fsm.Code(res.Code) != fsm.CodeFrameworkID || attempt == maxRegisterTries {
 			return res, err
 		}

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"fmt"
@@ -12,15 +12,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 func (f *fixture) launchDriver(id, framework string) {
 	f.t.Helper()
-	f.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f-w"})
-	f.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Name: "d", Cores: 1, MemMib: 1})
-	f.write(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	f.write(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f-w"})
+	f.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Name: "d", Cores: 1, MemMib: 1})
+	f.write(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, TaskId: id, AgentId: "a", AgentHost: "h", FrameworkId: framework,
 	}}})
 }
@@ -46,14 +47,14 @@ func TestEachApplicationOfADriverGetsAFrameworkAndEndsWithIt(t *testing.T) {
 					f.in(id, api.AppRunning)
 				}
 				register("first", "", "")
-				f.do(f.Stop(t.Context(), "first", "", Request{}))
+				f.do(f.Stop(t.Context(), "first", "", propose.Request{}))
 				f.in("first", api.AppStopped)
 				register("second", "", "-0001")
 				register("second", "", "-0001")
 				register("beside", "-0001", "-0002")
 				register("numbered", "-0007", "-0007")
 
-				f.write(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: c.driver, State: int32(fsm.TaskKilled)}}})
+				f.write(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: c.driver, State: int32(fsmpb.TaskKilled)}}})
 				time.Sleep(time.Minute)
 				for _, id := range []string{"second", "beside", "numbered"} {
 					if st := f.status(id); st.State != api.AppStopped || st.Reason != "its driver has ended" {
@@ -74,7 +75,7 @@ func TestApplicationsThatADriverRegistersAtOnceGetDifferentFrameworks(t *testing
 	for i := range ids {
 		all.Go(func() {
 			for range 2 { // the second time as a client that has lost the response
-				st, _, err := f.Register(t.Context(), app("", mesosutil.FrameworkIDKey, "f-w-d"), Request{Key: fmt.Sprint("key", i)})
+				st, _, err := f.Register(t.Context(), app("", mesosutil.FrameworkIDKey, "f-w-d"), propose.Request{Key: fmt.Sprint("key", i)})
 				if err != nil || ids[i] != "" && ids[i] != st.ApplicationID {
 					t.Errorf("application ID = %q, then %q, %v, want it unchanged", ids[i], st.ApplicationID, err)
 				}
@@ -102,7 +103,7 @@ func TestAnEntryBelongsToOneRegistrationAndIsSweptAfterIt(t *testing.T) {
 	assert.Equal(t, "the entry of an earlier application with the ID", f.existingEntry(&earlier), nil)
 	f.forget(&earlier)
 	f.forget(&fsm.App{ID: "unknown"})
-	f.do(f.Stop(t.Context(), "ended", "", Request{Force: true}))
+	f.do(f.Stop(t.Context(), "ended", "", propose.Request{Force: true}))
 	f.entries["replaced"].seq--
 	for i := range 64 {
 		f.entries[fmt.Sprint("dropped", i)] = new(entry)

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -18,9 +18,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Request says who has sent a request, and carries the key that makes it safe to retry.
-type Request = propose.Request
-
 // This file has the requests that change a registered application. Any node serves them: it validates the request,
 // commits one command, and returns. It never talks to Mesos. The leader's backend acts on the resulting state, so a
 // request that has succeeded is carried out whichever node fails afterward.
@@ -31,7 +28,7 @@ type Request = propose.Request
 //
 // Errors, here and in the other methods that change an application: ErrNotFound; *InvalidError;
 // *fsm.RefusedError, with CodeTerminated if the application is stopped; errors from the log.
-func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r Request) error {
+func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r propose.Request) error {
 	a, err := h.app(ctx, id)
 	if err != nil {
 		return err
@@ -75,24 +72,24 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r R
 		body.Excluded = &fsmpb.Hosts{Names: want.ExcludedHosts}
 		body.KeepTotals = want.Totals == nil
 	}
-	return h.proposeChange(ctx, "totals", id, r, fsm.NumberSetTotals, body)
+	return h.proposeChange(ctx, "totals", id, r, fsmpb.NumberSetTotals, body)
 }
 
 // Kill kills all of these executors, or none if it returns an error. If the application never had one
 // of them, the error is a *fsm.RefusedError with CodeNotFound. Killed executors are replaced as long
 // as the total calls for it. In fine-grained mode, a number identifies a task, and an agent id
 // identifies the executor on that agent.
-func (h *Host) Kill(ctx context.Context, id string, executors []string, r Request) error {
+func (h *Host) Kill(ctx context.Context, id string, executors []string, r propose.Request) error {
 	return h.kill(ctx, id, executors, "", r)
 }
 
 // KillUnregistered is like Kill, for executors that have never registered with their driver. They count as failed on their agents.
-func (h *Host) KillUnregistered(ctx context.Context, id string, executors []string, r Request) error {
-	return h.kill(ctx, id, executors, fsm.ReasonUnregistered, r)
+func (h *Host) KillUnregistered(ctx context.Context, id string, executors []string, r propose.Request) error {
+	return h.kill(ctx, id, executors, fsmpb.ReasonUnregistered, r)
 }
 
 // kill implements Kill. If reason is empty, the executors' reason says who has asked.
-func (h *Host) kill(ctx context.Context, id string, executors []string, reason string, r Request) error {
+func (h *Host) kill(ctx context.Context, id string, executors []string, reason string, r propose.Request) error {
 	if len(executors) == 0 || len(executors) > maxKills {
 		return invalid("executors", "'executors' must list 1 to %d executor ids", maxKills)
 	}
@@ -116,7 +113,7 @@ func (h *Host) kill(ctx context.Context, id string, executors []string, reason s
 		}
 		return h.killOnAgent(ctx, id, executors[0], reason)
 	}
-	return h.proposeChange(ctx, "kill", id, r, fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: executors, Reason: reason})
+	return h.proposeChange(ctx, "kill", id, r, fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: executors, Reason: reason})
 }
 
 // killOnAgent commits the end of the fine-grained executor on an agent, whose tasks are then lost. The leader's backend
@@ -128,7 +125,7 @@ func (h *Host) killOnAgent(ctx context.Context, id, agent, reason string) error 
 	v := h.cfg.State.View()
 	if a, found := v.App(id); found && a.OnAgent(agent) != nil {
 		body := &fsmpb.EndAgentExecutor{AppId: id, AgentId: agent, First: a.OnAgent(agent).First, Reason: reason}
-		return h.proposeChange(ctx, "", id, Request{}, fsm.NumberEndAgentExecutor, body)
+		return h.proposeChange(ctx, "", id, propose.Request{}, fsmpb.NumberEndAgentExecutor, body)
 	}
 	// The state keeps no record of an executor that has ended. If a task has run on the agent, there was one, and the
 	// kill has nothing left to do.
@@ -148,7 +145,7 @@ func (h *Host) killOnAgent(ctx context.Context, id, agent, reason string) error 
 
 // Exclude prevents new executors on a host for the given duration, or indefinitely if that is 0.
 // Executors that are already there keep running.
-func (h *Host) Exclude(ctx context.Context, id string, e api.AppExclude, r Request) error {
+func (h *Host) Exclude(ctx context.Context, id string, e api.AppExclude, r propose.Request) error {
 	if err := cmp.Or(checkHost("host", e.Host), checkText("reason", e.Reason, 1024)); err != nil {
 		return err
 	}
@@ -162,26 +159,26 @@ func (h *Host) Exclude(ctx context.Context, id string, e api.AppExclude, r Reque
 	if e.DurationMs > 0 {
 		body.UntilMs = h.cfg.LogTime().UnixMilli() + e.DurationMs
 	}
-	return h.proposeChange(ctx, "exclude", id, r, fsm.NumberExcludeHost, body)
+	return h.proposeChange(ctx, "exclude", id, r, fsmpb.NumberExcludeHost, body)
 }
 
 // Admit undoes Exclude, and lifts the exclusions of the host's agents after failures. It does not affect
 // hosts that the driver has excluded.
-func (h *Host) Admit(ctx context.Context, id, host string, r Request) error {
+func (h *Host) Admit(ctx context.Context, id, host string, r propose.Request) error {
 	if err := checkHost("host", host); err != nil {
 		return err
 	}
 	if _, err := h.app(ctx, id); err != nil {
 		return err
 	}
-	return h.proposeChange(ctx, "admit", id, r, fsm.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: id, Host: host, Lift: true})
+	return h.proposeChange(ctx, "admit", id, r, fsmpb.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: id, Host: host, Lift: true})
 }
 
 // Stop ends an application permanently: its executors are killed, and its framework is torn down. It
 // returns once the request is committed. Stopping a stopped application is not an error.
 //
 // With r.Force, the application also ends at once. Mesos may then keep running its executors.
-func (h *Host) Stop(ctx context.Context, id, reason string, r Request) error {
+func (h *Host) Stop(ctx context.Context, id, reason string, r propose.Request) error {
 	a, err := h.app(ctx, id)
 	if err != nil {
 		return err
@@ -198,12 +195,12 @@ func (h *Host) Stop(ctx context.Context, id, reason string, r Request) error {
 		reason += "; " + defaultReason
 	}
 	reason = h.redactor(a)(reason) // it outlives the properties that tell what is secret
-	return h.proposeChange(ctx, kind, id, r, fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: reason, Force: r.Force})
+	return h.proposeChange(ctx, kind, id, r, fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: reason, Force: r.Force})
 }
 
 // clearOperatorIfOwner returns r without Operator if the client is the one that registered the application, so that the
 // request is recorded as the application's own.
-func clearOperatorIfOwner(a *fsm.App, r Request) Request {
+func clearOperatorIfOwner(a *fsm.App, r propose.Request) propose.Request {
 	r.Operator = r.Operator && (r.User == "" || r.User != a.RegisteredBy)
 	return r
 }
@@ -214,13 +211,13 @@ func (h *Host) Heard(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := h.proposeChange(ctx, "", id, Request{}, fsm.NumberKeepApp, &fsmpb.KeepApp{AppId: id}); err != nil {
+	if err := h.proposeChange(ctx, "", id, propose.Request{}, fsmpb.NumberKeepApp, &fsmpb.KeepApp{AppId: id}); err != nil {
 		return err
 	}
 	for _, x := range a.Exclusions {
 		if isAway(x) {
 			lift := &fsmpb.ExcludeHost{AppId: id, AgentId: x.AgentId, Host: x.Host, Lift: true}
-			return h.proposeChange(ctx, "", id, Request{}, fsm.NumberExcludeHost, lift)
+			return h.proposeChange(ctx, "", id, propose.Request{}, fsmpb.NumberExcludeHost, lift)
 		}
 	}
 	return nil
@@ -234,7 +231,7 @@ func (h *Host) Away(ctx context.Context, id string) error {
 		return err
 	}
 	body := &fsmpb.ExcludeHost{AppId: id, AgentId: backend.AnyHost, Reason: api.DriverAway}
-	return h.proposeChange(ctx, "", id, Request{}, fsm.NumberExcludeHost, body)
+	return h.proposeChange(ctx, "", id, propose.Request{}, fsmpb.NumberExcludeHost, body)
 }
 
 // isAway reports whether an exclusion is the one from Away. It reads the reason, because records have no field for that.
@@ -267,7 +264,7 @@ func (h *Host) Linearize(ctx context.Context) error {
 // proposeChange commits a command for the application id, and returns the state machine's rejection as an error. kind
 // names the operation, so that the same idempotency key yields different request IDs for different operations and
 // applications.
-func (h *Host) proposeChange(ctx context.Context, kind, id string, r Request, n fsm.Number, body proto.Message) error {
+func (h *Host) proposeChange(ctx context.Context, kind, id string, r propose.Request, n fsmpb.Number, body proto.Message) error {
 	res, err := h.propose(ctx, n, h.stamp(kind+" "+id, r), body, r.Trace)
 	if err != nil {
 		return err
@@ -277,8 +274,8 @@ func (h *Host) proposeChange(ctx context.Context, kind, id string, r Request, n 
 
 // propose commits a command, and retries until its outcome is known, for at most Config.RequestWait. The result may be
 // a rejection. trace may be nil.
-func (h *Host) propose(ctx context.Context, n fsm.Number, s fsm.Stamp, body proto.Message, trace *propose.Trace) (*fsmpb.Result, error) {
-	if err := h.cfg.requireCommandSet(n.Since(), "'"+n.Name()+"'"); err != nil {
+func (h *Host) propose(ctx context.Context, n fsmpb.Number, s fsm.Stamp, body proto.Message, trace *propose.Trace) (*fsmpb.Result, error) {
+	if err := h.cfg.requireCommandSet(fsm.CommandSince(n), "'"+fsm.CommandName(n)+"'"); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestWait)
@@ -292,6 +289,6 @@ func (h *Host) propose(ctx context.Context, n fsm.Number, s fsm.Stamp, body prot
 
 // stamp returns the request ID and the time for a command. The ID is derived from kind and the client's idempotency
 // key, or is random if there is no key.
-func (h *Host) stamp(kind string, r Request) fsm.Stamp {
+func (h *Host) stamp(kind string, r propose.Request) fsm.Stamp {
 	return propose.Stamp(h.cfg.Clock(), "app "+kind, r.Key)
 }

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -52,18 +53,18 @@ func newSharing(t *testing.T, cores, memMiB float64, options ...func(*Config)) *
 }
 
 func (s *sharing) limit(user string, cores float64, memMiB int64) {
-	s.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: user, TotalCores: cores, TotalMemMib: memMiB}})
+	s.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: user, TotalCores: cores, TotalMemMib: memMiB}})
 }
 
 func (s *sharing) add(id string, props ...string) {
-	_, _, err := s.Register(s.t.Context(), app(id, props...), Request{User: "ann"})
+	_, _, err := s.Register(s.t.Context(), app(id, props...), propose.Request{User: "ann"})
 	s.do(err)
 	s.apps = append(s.apps, id)
 }
 
 func (s *sharing) coarse(id string, total int64, cores string) {
 	s.add(id, "spark.executor.cores", cores)
-	s.do(s.SetTotals(s.t.Context(), id, executors(total), Request{}))
+	s.do(s.SetTotals(s.t.Context(), id, executors(total), propose.Request{}))
 }
 
 func (s *sharing) fine(id string, tasks int) {
@@ -168,8 +169,8 @@ func TestAnApplicationAtItsLimitIsIdleUntilThereIsRoom(t *testing.T) {
 		s.limit("bob", 1, 0)
 		rests()
 
-		s.do(s.SetTotals(t.Context(), "coarse", executors(2), Request{}))
-		s.do(s.Kill(t.Context(), "coarse", []string{"0"}, Request{}))
+		s.do(s.SetTotals(t.Context(), "coarse", executors(2), propose.Request{}))
+		s.do(s.Kill(t.Context(), "coarse", []string{"0"}, propose.Request{}))
 		s.run(step)
 		s.wantLive("fine", 4)
 
@@ -185,12 +186,12 @@ func TestTheEndOfADriverMakesRoomForApplicationsOfItsQueue(t *testing.T) {
 		s := newSharing(t, 32, 64000)
 		s.launchDriver("d", "f-w-d")
 		s.launchDriver("other", "f-w-other")
-		s.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: 2}})
+		s.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: 2}})
 		s.add("a", mesosutil.FrameworkIDKey, "f-w-d")
-		s.do(s.SetTotals(t.Context(), "a", executors(1), Request{}))
+		s.do(s.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 		s.run(10 * time.Second)
 		s.wantReason("a", "queue 'default' uses 2 of 2 cores in total")
-		s.write(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: "other", State: int32(fsm.TaskFinished)}}})
+		s.write(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: "other", State: int32(fsmpb.TaskFinished)}}})
 		s.run(step)
 		s.wantLive("a", 1)
 	})
@@ -335,14 +336,14 @@ func TestABusySessionLeavesRoomForADriverWhoseTurnItIs(t *testing.T) {
 			s.limit("ann", 10, 0)
 			s.fine("busy", 1e6)
 			s.run(2 * step)
-			s.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"})
-			s.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Cores: cores})
+			s.write(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"})
+			s.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Cores: cores})
 			s.run(board.DefaultRules().HoldAfter)
 			shared.BeginRound(t.Context(), planner.Round{})
 			shared.EndRound()
 			s.run(5 * time.Second)
 			s.wantLive("busy", tasks)
-			s.write(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: "d"})
+			s.write(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "d"})
 			s.run(2 * time.Second)
 			s.wantLive("busy", 9)
 		})
@@ -357,7 +358,7 @@ func TestExecutorsStayOutOfTheRoomThatIsKeptForANewcomer(t *testing.T) {
 		s.run(2 * step)
 		s.coarse("new", 1, "4")
 		s.run(4 * step)
-		s.do(s.SetTotals(t.Context(), "greedy", executors(8), Request{}))
+		s.do(s.SetTotals(t.Context(), "greedy", executors(8), propose.Request{}))
 		s.run(10 * time.Second)
 		s.wantLive("new", 1)
 	})

@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -51,7 +51,7 @@ func (c *Config) complete(a *api.Application) (*completedSpec, error) {
 	if out.failoverTimeout, err = c.failoverTimeout(a, conf); err != nil {
 		return nil, err
 	}
-	if out.credentials, err = c.credentials(conf); err != nil {
+	if out.credentials, err = credentialsOf(conf); err != nil {
 		return nil, invalidProperty(mesosutil.CredentialsPrincipalKey, err.Error())
 	}
 	props := maps.Clone(a.Properties)
@@ -124,15 +124,11 @@ func (c *Config) failoverTimeout(a *api.Application, conf sparkconf.Conf) (time.
 	return time.Duration(seconds * float64(time.Second)), nil
 }
 
-// credentials returns the Mesos credentials in an application's properties, or else the cluster's. It ignores the
+// credentialsOf returns the Mesos credentials in an application's properties, or nil if it has none. It ignores the
 // environment, which is the node's and not the driver's.
-func (c *Config) credentials(conf sparkconf.Conf) (*mesosutil.Credentials, error) {
+func credentialsOf(conf sparkconf.Conf) (*mesosutil.Credentials, error) {
 	emptyEnv := func(string) (string, bool) { return "", false }
-	own, err := mesosutil.CredentialsFrom(conf.Lookup, emptyEnv)
-	if err != nil || own != nil {
-		return own, err
-	}
-	return c.Credentials, nil
+	return mesosutil.CredentialsFrom(conf.Lookup, emptyEnv)
 }
 
 // specification is an application as the log stores it: its content, including secrets, without its ID. The encoding

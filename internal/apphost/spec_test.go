@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"errors"
@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -25,7 +26,7 @@ func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 	})
 	refused := func(a api.Application, field string) {
 		t.Helper()
-		_, _, err := f.Register(t.Context(), a, Request{})
+		_, _, err := f.Register(t.Context(), a, propose.Request{})
 		var invalid *InvalidError
 		if !errors.As(err, &invalid) || invalid.Field != field || !strings.Contains(invalid.Message, field) || code(err) != fsm.CodeMalformed {
 			t.Errorf("invalid %s: Register = %v, want an InvalidError with CodeMalformed that names the field", field, err)
@@ -100,7 +101,7 @@ func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 	if f.log.Entries() != 0 {
 		t.Errorf("%d entries in the log", f.log.Entries())
 	}
-	_, _, err := f.Register(t.Context(), app("a", "spark.cores.max", "-3", "spark.executor.memory", "lots"), Request{})
+	_, _, err := f.Register(t.Context(), app("a", "spark.cores.max", "-3", "spark.executor.memory", "lots"), propose.Request{})
 	assert.ErrorContains(t, err, "spark.cores.max")
 	assert.ErrorContains(t, err, "spark.executor.memory")
 }
@@ -111,7 +112,7 @@ func TestFineGrainedModeRefusesUnsupportedSettings(t *testing.T) {
 	for key, value := range map[string]string{
 		"spark.io.encryption.enabled": "true", "spark.shuffle.service.enabled": "true", "spark.executor.resource.gpu.amount": "1",
 	} {
-		_, _, err := f.Register(t.Context(), app("a", "spark.mesos.coarse", "false", key, value), Request{})
+		_, _, err := f.Register(t.Context(), app("a", "spark.mesos.coarse", "false", key, value), propose.Request{})
 		if err == nil || !strings.Contains(err.Error(), key+": ") || !strings.Contains(err.Error(), "spark.mesos.coarse=true") {
 			t.Errorf("Register with %s = %v, want an error that names the key and suggests spark.mesos.coarse=true", key, err)
 		}
@@ -125,7 +126,8 @@ func TestRegistrationErrorsHideSecrets(t *testing.T) {
 		"spark.mesos.executor.secret.values", "spark.mesos.executor.secret.names", "spark.mesos.executor.secret.envkeys",
 		"spark.mesos.secret", "spark.authenticate.secret", "spark.ssl.keyPassword",
 	} {
-		_, _, err := f.Register(t.Context(), app("a-"+strings.ReplaceAll(key, ".", "-"), key, secret+",", "spark.cores.max", "x"), Request{})
+		invalid := app("a-"+strings.ReplaceAll(key, ".", "-"), key, secret+",", "spark.cores.max", "x")
+		_, _, err := f.Register(t.Context(), invalid, propose.Request{})
 		if err == nil || strings.Contains(err.Error(), secret) {
 			t.Errorf("Register with a secret in %s = %v, want an error without the secret", key, err)
 		}

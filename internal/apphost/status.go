@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 )
@@ -51,7 +52,7 @@ func (h *Host) App(v *fsm.View, id string) (api.AppStatus, error) {
 	return out, nil
 }
 
-// Apps returns all applications in a view, in the order of their registration.
+// Apps returns all hosted applications in a view, in the order of their registration.
 func (h *Host) Apps(v *fsm.View) api.AppList {
 	var apps []*fsm.App
 	for a := range v.Apps {
@@ -243,7 +244,7 @@ func (h *Host) exclusions(a *fsm.App, redactText func(string) string) []api.AppE
 		out = append(out, shown)
 	}
 	for _, host := range a.ExcludedHosts {
-		out = append(out, api.AppExclusion{Host: host, Reason: fsm.ExcludedByDriver, ByDriver: true})
+		out = append(out, api.AppExclusion{Host: host, Reason: fsmpb.ExcludedByDriver, ByDriver: true})
 	}
 	return out
 }

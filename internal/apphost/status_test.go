@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
@@ -33,7 +34,7 @@ func TestASecretThatContainsAnotherIsHiddenEntirely(t *testing.T) {
 
 func TestAnApplicationThatIsNotHostedIsNotShown(t *testing.T) {
 	f := newFixture(t, nil)
-	f.write(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "own"})
+	f.write(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "own"})
 	own, _ := f.state.App("own")
 	_, err := f.Explain("own")
 	assert.ErrorIs(t, "Explain", err, ErrNotFound)
@@ -60,7 +61,7 @@ func TestWhatOutlivesAnApplicationHasNoSecrets(t *testing.T) {
 	a := app("a", "spark.db.password", "xyzzy-1234", "spark.mesos.task.labels", "team:etl,db:xyzzy-1234")
 	a.Name = "report xyzzy-1234"
 	f.register(a)
-	f.do(f.Stop(t.Context(), "a", "xyzzy-1234 was refused", Request{}))
+	f.do(f.Stop(t.Context(), "a", "xyzzy-1234 was refused", propose.Request{}))
 	stored, _ := f.state.App("a")
 	texts := fmt.Sprintln(stored.Summary.Name, stored.Summary.Labels, stored.StopReason)
 	assert.Contains(t, texts, "report", "team:etl", "was refused")

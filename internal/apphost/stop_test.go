@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -13,9 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -41,7 +42,7 @@ func refusingFixture(t *testing.T) (f *fixture, refuses *atomic.Bool) {
 
 func (f *fixture) hasProblem(id, text string) {
 	f.t.Helper()
-	wait.Until(f.t, "a problem with "+text, func() bool { return strings.Contains(f.status(id).Problem, text) })
+	testutil.WaitUntil(f.t, "a problem with "+text, func() bool { return strings.Contains(f.status(id).Problem, text) })
 }
 
 func TestAnApplicationThatMesosRefusesEndsIfNothingOfItRuns(t *testing.T) {
@@ -55,7 +56,7 @@ func TestAnApplicationThatMesosRefusesEndsIfNothingOfItRuns(t *testing.T) {
 	f.register(app("new"))
 	for _, id := range []string{"new", "idle"} {
 		f.hasProblem(id, mesosutil.ErrUnauthorized.Error())
-		f.do(f.Stop(t.Context(), id, "", Request{}))
+		f.do(f.Stop(t.Context(), id, "", propose.Request{}))
 		f.in(id, api.AppStopped)
 	}
 }
@@ -65,17 +66,17 @@ func TestAnOperatorForcesTheEndOfAnApplicationWithExecutors(t *testing.T) {
 	stop := f.lead()
 	f.register(app("a"))
 	f.in("a", api.AppRunning)
-	f.do(f.SetTotals(t.Context(), "a", executors(1), Request{}))
+	f.do(f.SetTotals(t.Context(), "a", executors(1), propose.Request{}))
 	f.offer("a", "o1")
-	wait.Until(t, "the executor", func() bool { return f.status("a").Running == 1 })
+	testutil.WaitUntil(t, "the executor", func() bool { return f.status("a").Running == 1 })
 	stop()
 	refuses.Store(true)
-	f.do(f.Stop(t.Context(), "a", "", Request{}))
+	f.do(f.Stop(t.Context(), "a", "", propose.Request{}))
 	stop = f.lead()
 	f.hasProblem("a", "apps stop --force a")
 	f.in("a", api.AppStopping)
 
-	force := Request{Force: true, Operator: true, User: "ann"}
+	force := propose.Request{Force: true, Operator: true, User: "ann"}
 	f.do(f.Stop(t.Context(), "a", "", force))
 	stop()
 	defer f.lead()()
@@ -102,14 +103,14 @@ func TestAnUnusableApplicationIsExplainedAndTornDownWithItsCredentials(t *testin
 		}
 		f.Host = assert.Must(New(cfg))
 		const why = "only coarse-grained backends are hosted"
-		assert.ErrorContains(t, f.SetTotals(t.Context(), "a", executors(1), Request{}), why)
+		assert.ErrorContains(t, f.SetTotals(t.Context(), "a", executors(1), propose.Request{}), why)
 		assert.Contains(t, assert.Must(f.Explain("a")).Reason, why)
 		a, _ := f.state.App("a")
 		assert.Equal(t, "the settings", f.Settings(a), nil)
 		shortage, _ := f.Shortage(a)
 		assert.Equal(t, "the shortage", shortage, nil)
 
-		f.do(f.Stop(t.Context(), "a", "", Request{}))
+		f.do(f.Stop(t.Context(), "a", "", propose.Request{}))
 		entries := f.log.Entries()
 		f.do(f.Away(t.Context(), "a"))
 		assert.Equal(t, "entries after the driver has left", f.log.Entries(), entries)
@@ -126,24 +127,24 @@ func TestAForcedEndNeedsAnotherTeardownIfAnExecutorMayBeLeft(t *testing.T) {
 		last []fsm.TaskState
 		want bool
 	}{
-		{nil, true}, {[]fsm.TaskState{fsm.TaskRunning}, true},
-		{[]fsm.TaskState{fsm.TaskKilled}, false}, {[]fsm.TaskState{fsm.TaskDropped}, false},
+		{nil, true}, {[]fsm.TaskState{fsmpb.TaskRunning}, true},
+		{[]fsm.TaskState{fsmpb.TaskKilled}, false}, {[]fsm.TaskState{fsmpb.TaskDropped}, false},
 	} {
 		f := newFixture(t, nil)
 		f.log.Clocked.Store(true)
 		st, _ := f.register(app("a", "spark.dynamicAllocation.enabled", "false"))
-		f.write(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+		f.write(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 			AppId: "a", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: st.ApplicationID},
 		})
-		f.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{
+		f.write(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{
 			AppId: "a", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "s", Host: "h", Cores: 1, MemMib: 1}},
 		})
 		for _, state := range c.last {
-			f.write(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+			f.write(fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
 				AppId: "a", Statuses: []*fsm.Status{{TaskId: "0", State: int32(state)}},
 			})
 		}
-		f.do(f.Stop(t.Context(), "a", "stuck", Request{Force: true}))
+		f.do(f.Stop(t.Context(), "a", "stuck", propose.Request{Force: true}))
 		assert.Contains(t, f.status("a").Reason, "stuck; forced to end")
 		a, _ := f.state.App("a")
 		assert.Equal(t, fmt.Sprint("another teardown after ", c.last), needsAnotherTeardown(f.state.View(), a), c.want)

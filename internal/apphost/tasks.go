@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -12,8 +12,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -34,13 +35,13 @@ var errAppEnded = errors.New("the application has ended")
 // calls write to send messages, and without arguments to send a heartbeat. Tasks returns nil when the
 // application has ended. Otherwise, it returns the error of write or ctx, raftstore.ErrNotLeader, or
 // one of the errors of SetTotals.
-func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, write func(...api.TaskMessage) error) error {
+func (h *Host) Tasks(ctx context.Context, id string, c *spark.TaskConnection, write func(...spark.TaskMessage) error) error {
 	tasks, err := h.tasksOf(ctx, id)
 	if err != nil {
 		return err
 	}
 	lastSent := "" // the application's state and the nodes, as last sent to the driver
-	err = tasks.stream(ctx, c, func(batch ...api.TaskMessage) error {
+	err = tasks.stream(ctx, c, func(batch ...spark.TaskMessage) error {
 		a, found := h.cfg.State.App(id)
 		if !found {
 			return errAppEnded
@@ -50,7 +51,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		if current := stateOf(a) + " " + strings.Join(h.cfg.Nodes(), " "); current != lastSent {
 			lastSent = current
 			if st, err := h.App(h.cfg.State.View(), id); err == nil {
-				batch = append(batch, api.TaskMessage{App: &st})
+				batch = append(batch, spark.TaskMessage{App: &st})
 			}
 		}
 		if err := write(batch...); err != nil || !a.Over() {
@@ -65,7 +66,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		if err != nil {
 			return err
 		}
-		return write(api.TaskMessage{App: &st})
+		return write(spark.TaskMessage{App: &st})
 	}
 	if errors.Is(err, errAppEnded) {
 		return nil
@@ -75,10 +76,10 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 
 // AnswerTasks processes the driver's reply to the messages from Tasks. It is safe to repeat. Errors:
 // those of Tasks; *fsm.RefusedError with CodeConflict if the driver must reconnect.
-func (h *Host) AnswerTasks(ctx context.Context, id string, a *api.TaskAnswer) (api.TaskReceipt, error) {
+func (h *Host) AnswerTasks(ctx context.Context, id string, a *spark.TaskAnswer) (spark.TaskReceipt, error) {
 	tasks, err := h.tasksOf(ctx, id)
 	if err != nil {
-		return api.TaskReceipt{}, err
+		return spark.TaskReceipt{}, err
 	}
 	receipt, err := tasks.handleAnswer(a)
 	if err != nil {
@@ -148,11 +149,11 @@ type remoteTasks struct {
 }
 
 // writeFunc sends messages to the driver, or a heartbeat if it is given none.
-type writeFunc func(...api.TaskMessage) error
+type writeFunc func(...spark.TaskMessage) error
 
 // message is a message that the driver has not confirmed yet.
 type message struct {
-	api.TaskMessage
+	spark.TaskMessage
 	received func() // called when the driver confirms it; may be nil
 }
 
@@ -183,7 +184,7 @@ func (r *remoteTasks) setLeading(leading bool) {
 }
 
 // push queues a message for the driver, and returns its number. received may be nil.
-func (r *remoteTasks) push(m api.TaskMessage, received func()) uint64 {
+func (r *remoteTasks) push(m spark.TaskMessage, received func()) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lastNumber++
@@ -216,7 +217,7 @@ func (r *remoteTasks) Adopt(a backend.Adoption) {
 
 // ExecutorLost tells the driver that the executor on an agent has ended.
 func (r *remoteTasks) ExecutorLost(agent, reason string) {
-	r.push(api.TaskMessage{Lost: &api.TaskLoss{Agent: agent, Reason: reason}}, nil)
+	r.push(spark.TaskMessage{Lost: &spark.TaskLoss{Agent: agent, Reason: reason}}, nil)
 }
 
 // StatusUpdate completes the interface. The backend calls StatusUpdateAsync instead.
@@ -228,8 +229,8 @@ func (r *remoteTasks) StatusUpdateAsync(up backend.TaskUpdate, received func()) 
 		received()
 		return
 	}
-	update := &api.TaskUpdate{ID: up.ID, State: string(r.sparkState(up)), Data: up.Data, Message: up.Message}
-	r.push(api.TaskMessage{Update: update}, received)
+	update := &spark.TaskUpdate{ID: up.ID, State: string(r.sparkState(up)), Data: up.Data, Message: up.Message}
+	r.push(spark.TaskMessage{Update: update}, received)
 }
 
 // sparkState returns the task state to report to the driver, which counts a failed task as a failure but simply
@@ -240,9 +241,9 @@ func (r *remoteTasks) sparkState(up backend.TaskUpdate) mesosutil.SparkTaskState
 		return up.State
 	}
 	switch fsm.TaskState(e.Last.GetState()) {
-	case fsm.TaskError: // Mesos rejected the task, and would do so again
+	case fsmpb.TaskError: // Mesos rejected the task, and would do so again
 		return mesosutil.TaskFailed
-	case fsm.TaskGone, fsm.TaskGoneByOperator: // lost with its agent
+	case fsmpb.TaskGone, fsmpb.TaskGoneByOperator: // lost with its agent
 		return mesosutil.TaskLost
 	default:
 		return up.State
@@ -251,7 +252,7 @@ func (r *remoteTasks) sparkState(up backend.TaskUpdate) mesosutil.SparkTaskState
 
 // TaskRefused reports a task that cannot be launched to the driver, as failed.
 func (r *remoteTasks) TaskRefused(t backend.TaskDescription, err error) {
-	r.push(api.TaskMessage{Update: &api.TaskUpdate{ID: t.ID, State: string(mesosutil.TaskFailed), Message: err.Error()}}, nil)
+	r.push(spark.TaskMessage{Update: &spark.TaskUpdate{ID: t.ID, State: string(mesosutil.TaskFailed), Message: err.Error()}}, nil)
 }
 
 // HasTasks reports whether the driver is connected, and has said that tasks are waiting.
@@ -264,9 +265,9 @@ func (r *remoteTasks) HasTasks() bool {
 // ResourceOffers forwards offers to the driver, and waits up to offerResponseTimeout for its tasks. After that it
 // returns none, and a late response is reported to the driver as expired.
 func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.WorkerOffer) []backend.TaskDescription {
-	m := api.TaskMessage{}
+	m := spark.TaskMessage{}
 	for _, o := range offers {
-		m.Offers = append(m.Offers, api.TaskOffer{Agent: o.ExecutorID, Host: sparkconf.Host(o.Host), Cores: o.Cores})
+		m.Offers = append(m.Offers, spark.TaskOffer{Agent: o.ExecutorID, Host: sparkconf.Host(o.Host), Cores: o.Cores})
 	}
 	response := make(chan []backend.TaskDescription, 1)
 	r.mu.Lock()
@@ -292,7 +293,7 @@ func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.Worke
 
 // handleAnswer processes a request from the driver: it drops the messages that the driver confirms, and passes the
 // driver's tasks to ResourceOffers. It is idempotent.
-func (r *remoteTasks) handleAnswer(a *api.TaskAnswer) (receipt api.TaskReceipt, err error) {
+func (r *remoteTasks) handleAnswer(a *spark.TaskAnswer) (receipt spark.TaskReceipt, err error) {
 	r.mu.Lock()
 	switch {
 	case !r.leading:
@@ -329,7 +330,7 @@ func (r *remoteTasks) handleAnswer(a *api.TaskAnswer) (receipt api.TaskReceipt, 
 }
 
 // taskDescriptions converts the tasks in a driver's response to the backend's type.
-func taskDescriptions(tasks []api.Task) []backend.TaskDescription {
+func taskDescriptions(tasks []spark.Task) []backend.TaskDescription {
 	out := make([]backend.TaskDescription, len(tasks))
 	for i, t := range tasks {
 		out[i] = backend.TaskDescription{ID: t.ID, Name: t.Name, ExecutorID: t.Agent, CPUs: t.CPUs, Data: t.Data}
@@ -339,7 +340,7 @@ func taskDescriptions(tasks []api.Task) []backend.TaskDescription {
 
 // stream sends the session's messages to the driver, starting with all that it has not confirmed. It returns when ctx
 // ends or write fails, or with raftstore.ErrNotLeader when the session ends.
-func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write writeFunc) error {
+func (r *remoteTasks) stream(ctx context.Context, c *spark.TaskConnection, write writeFunc) error {
 	r.mu.Lock()
 	// A new leader has no session until it has subscribed to Mesos. Heartbeats keep the driver connected until then.
 	for r.leading && r.session == "" {
@@ -356,7 +357,7 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 		return raftstore.ErrNotLeader
 	}
 	r.streams++
-	greeting := api.TaskMessage{Session: session, Executors: r.executors}
+	greeting := spark.TaskMessage{Session: session, Executors: r.executors}
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
@@ -377,7 +378,7 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 			r.mu.Unlock()
 			return raftstore.ErrNotLeader
 		}
-		var batch []api.TaskMessage
+		var batch []spark.TaskMessage
 		for _, m := range r.messages {
 			if m.Number >= next {
 				batch = append(batch, m.TaskMessage)

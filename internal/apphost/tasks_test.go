@@ -1,4 +1,4 @@
-package host
+package apphost
 
 import (
 	"context"
@@ -16,9 +16,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -50,7 +52,7 @@ func (d *taskDriver) connect() (cut func()) {
 	go func() {
 		defer close(done)
 		for again := true; again; again = retry.Sleep(ctx, time.Millisecond) {
-			c := api.TaskConnection{}
+			c := spark.TaskConnection{}
 			d.sync(func() { c.Session, c.Running = d.session, slices.Clone(d.running) })
 			if err := d.Tasks(ctx, d.app, &c, d.read); err == nil {
 				d.t.Error("the application has ended")
@@ -60,10 +62,10 @@ func (d *taskDriver) connect() (cut func()) {
 	return func() { cancel(); <-done }
 }
 
-func (d *taskDriver) read(batch ...api.TaskMessage) error {
+func (d *taskDriver) read(batch ...spark.TaskMessage) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	answer := api.TaskAnswer{Revive: true}
+	answer := spark.TaskAnswer{Revive: true}
 	for _, m := range batch {
 		if m.Session != "" && m.Session != d.session {
 			d.session, d.received = m.Session, 0
@@ -74,7 +76,7 @@ func (d *taskDriver) read(batch ...api.TaskMessage) error {
 		if len(m.Offers) > 0 {
 			answer.Offers = m.Number
 			for range min(d.todo, m.Offers[0].Cores) {
-				answer.Tasks = append(answer.Tasks, api.Task{ID: d.next, Name: "task", Agent: m.Offers[0].Agent, CPUs: 1, Data: []byte("work")})
+				answer.Tasks = append(answer.Tasks, spark.Task{ID: d.next, Name: "task", Agent: m.Offers[0].Agent, CPUs: 1, Data: []byte("work")})
 				d.running = append(d.running, d.next)
 				d.next++
 				d.todo--
@@ -96,7 +98,7 @@ func (d *taskDriver) read(batch ...api.TaskMessage) error {
 
 func (d *taskDriver) ended(want map[int64]string) {
 	d.t.Helper()
-	wait.Until(d.t, fmt.Sprint("the ends ", want), func() bool {
+	testutil.WaitUntil(d.t, fmt.Sprint("the ends ", want), func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return fmt.Sprint(d.ends) == fmt.Sprint(want)
@@ -107,15 +109,15 @@ func TestTheDriverLaunchesTasksAndConfirmsTheirEnds(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	f := newFixture(t, func(c *Config) { c.TaskExecutor, c.Registerer = []byte("jar"), reg })
 	f.register(app("a", "spark.mesos.coarse", "false"))
-	if err := f.SetTotals(t.Context(), "a", executors(1), Request{}); code(err) != fsm.CodeMalformed {
+	if err := f.SetTotals(t.Context(), "a", executors(1), propose.Request{}); code(err) != fsm.CodeMalformed {
 		t.Errorf("totals of an application in fine-grained mode: %v", err)
 	}
 	d := &taskDriver{fixture: f, app: "a", todo: 2, ends: make(map[int64]string)}
 	cut := d.connect()
 	stop := f.lead()
-	wait.Until(t, "the driver", func() bool { a, _ := f.state.App("a"); return f.entry(a).tasks.HasTasks() })
+	testutil.WaitUntil(t, "the driver", func() bool { a, _ := f.state.App("a"); return f.entry(a).tasks.HasTasks() })
 	f.offer("a", "o1")
-	wait.Until(t, "two tasks", func() bool { return f.status("a").Running == 2 })
+	testutil.WaitUntil(t, "two tasks", func() bool { return f.status("a").Running == 2 })
 	wantTimedLaunches(t, reg)
 	end := func(task string) {
 		f.mesos["a"].Update(task, "a", mesos.TASK_FINISHED, func(st *mesos.TaskStatus) { st.Data = []byte(" result") })
@@ -123,18 +125,18 @@ func TestTheDriverLaunchesTasksAndConfirmsTheirEnds(t *testing.T) {
 	acknowledged := func() int { return len(f.mesos["a"].Calls("ACKNOWLEDGE")) }
 	end("0")
 	d.ended(map[int64]string{0: "FINISHED result"})
-	wait.Until(t, "three acknowledgements", func() bool { return acknowledged() == 3 })
+	testutil.WaitUntil(t, "three acknowledgements", func() bool { return acknowledged() == 3 })
 
 	// While the connection is cut, Mesos keeps the result.
 	cut()
 	end("1")
-	wait.Until(t, "the end", func() bool { return f.status("a").Live == 0 })
+	testutil.WaitUntil(t, "the end", func() bool { return f.status("a").Live == 0 })
 	if n := acknowledged(); n != 3 {
 		t.Errorf("got %d acknowledgements, want 3", n)
 	}
 	cut = d.connect()
 	d.ended(map[int64]string{0: "FINISHED result", 1: "FINISHED result"})
-	wait.Until(t, "the last acknowledgement", func() bool { return acknowledged() == 4 })
+	testutil.WaitUntil(t, "the last acknowledgement", func() bool { return acknowledged() == 4 })
 
 	// What the next leader does not know was never launched.
 	cut()
@@ -194,7 +196,7 @@ func TestTheExecutorOfAnAgentIsListedAndKilledByTheAgentsID(t *testing.T) {
 			{[]string{agent}, fsm.CodeOK},
 			{[]string{agent}, fsm.CodeOK}, // it is over already
 		} {
-			if err := d.Kill(t.Context(), "a", try.ids, Request{}); code(err) != try.want {
+			if err := d.Kill(t.Context(), "a", try.ids, propose.Request{}); code(err) != try.want {
 				t.Errorf("Kill(%q) = %v, want code %v", try.ids, err, try.want)
 			}
 		}
@@ -222,7 +224,7 @@ func TestADriverThatDoesNotAnswerHoldsNoMoreOffers(t *testing.T) {
 		d.sync(func() { d.silent = false })
 		time.Sleep(2 * TaskHeartbeat)
 		d.offer("a", "o3")
-		wait.Until(t, "tasks, now that it is back", func() bool { return d.status("a").Running > 0 })
+		testutil.WaitUntil(t, "tasks, now that it is back", func() bool { return d.status("a").Running > 0 })
 	})
 }
 
@@ -231,7 +233,7 @@ func TestOnlyCurrentAnswersOfADriverCount(t *testing.T) {
 		d := connected(t, 1)
 		d.offer("a", "o1")
 		synctest.Wait()
-		answer := api.TaskAnswer{Session: "of the previous leader", Offers: 99, Kill: []int64{0}}
+		answer := spark.TaskAnswer{Session: "of the previous leader", Offers: 99, Kill: []int64{0}}
 		if _, err := d.AnswerTasks(t.Context(), "a", &answer); code(err) != fsm.CodeConflict {
 			t.Errorf("an answer in another session: got %v, want CodeConflict", err)
 		}
@@ -262,8 +264,8 @@ func TestADriverLeavesADeposedLeaderAndGetsItsResultFromTheNext(t *testing.T) {
 		time.AfterFunc(time.Second, stop)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		stream := f.Tasks(ctx, "a", &api.TaskConnection{}, func(...api.TaskMessage) error { return nil })
-		_, answer := f.AnswerTasks(t.Context(), "a", &api.TaskAnswer{Session: d.session})
+		stream := f.Tasks(ctx, "a", &spark.TaskConnection{}, func(...spark.TaskMessage) error { return nil })
+		_, answer := f.AnswerTasks(t.Context(), "a", &spark.TaskAnswer{Session: d.session})
 		if !errors.Is(stream, raftstore.ErrNotLeader) || !errors.Is(answer, raftstore.ErrNotLeader) {
 			t.Errorf("the stream ended with %v, and an answer got %v, want ErrNotLeader", stream, answer)
 		}
@@ -290,7 +292,7 @@ func TestAFineGrainedApplicationKillsSeveralTasksAtOnce(t *testing.T) {
 		d := connected(t, 2)
 		d.offer("a", "o1")
 		synctest.Wait()
-		d.do(d.Kill(t.Context(), "a", []string{"0", "1"}, Request{}))
+		d.do(d.Kill(t.Context(), "a", []string{"0", "1"}, propose.Request{}))
 		d.ended(map[int64]string{0: "KILLED", 1: "KILLED"})
 	})
 }
@@ -302,17 +304,17 @@ func TestAStreamOfTasksEndsWithItsConnectionOrItsApplication(t *testing.T) {
 		f.register(app("a", "spark.mesos.coarse", "false"))
 		defer f.lead()()
 		time.Sleep(time.Second)
-		broken := func(...api.TaskMessage) error { return io.ErrClosedPipe }
-		assert.ErrorContains(t, f.Tasks(t.Context(), "coarse", new(api.TaskConnection), broken), "not in fine-grained mode")
-		assert.ErrorIs(t, "a broken stream", f.Tasks(t.Context(), "a", new(api.TaskConnection), broken), io.ErrClosedPipe)
+		broken := func(...spark.TaskMessage) error { return io.ErrClosedPipe }
+		assert.ErrorContains(t, f.Tasks(t.Context(), "coarse", new(spark.TaskConnection), broken), "not in fine-grained mode")
+		assert.ErrorIs(t, "a broken stream", f.Tasks(t.Context(), "a", new(spark.TaskConnection), broken), io.ErrClosedPipe)
 		var last string
-		f.do(f.Tasks(t.Context(), "a", new(api.TaskConnection), func(batch ...api.TaskMessage) error {
+		f.do(f.Tasks(t.Context(), "a", new(spark.TaskConnection), func(batch ...spark.TaskMessage) error {
 			for _, m := range batch {
 				if m.App != nil {
 					last = m.App.State
 				}
 			}
-			return f.Stop(t.Context(), "a", "", Request{})
+			return f.Stop(t.Context(), "a", "", propose.Request{})
 		}))
 		assert.Equal(t, "the last state that the driver was sent", last, api.AppStopped)
 	})
@@ -321,6 +323,6 @@ func TestAStreamOfTasksEndsWithItsConnectionOrItsApplication(t *testing.T) {
 func TestALeaderWithoutASessionTakesNoAnswers(t *testing.T) {
 	tasks := newRemoteTasks(fsm.New(), "a")
 	tasks.setLeading(true)
-	_, err := tasks.handleAnswer(new(api.TaskAnswer))
+	_, err := tasks.handleAnswer(new(spark.TaskAnswer))
 	assert.ErrorIs(t, "the answer", err, errSessionEnded)
 }

@@ -1,5 +1,5 @@
 // Package certs creates a cluster's CA and the certificates that nodes present to each other and to clients. It also
-// checks a certificate before a node begins to use it.
+// checks a certificate before a node begins to use it, and adapts TLS settings to what Mesos supports.
 package certs
 
 import (

@@ -11,6 +11,9 @@
 // The package also has MaxTaskPorts, a limit that only a new command set may change.
 package commandset
 
+// Oldest is the oldest command set that this release writes, and accepts from a peer or as a hold: that of the last release.
+const Oldest = 12
+
 // Release 0.2.0.
 const (
 	ClockSince = 3 // entries carry the log time

@@ -1,5 +1,5 @@
-// Package console has what the command lines of ha-dispatcher and of services have in common: exit codes, tables, JSON, and
-// text that is safe for a terminal.
+// Package console has what the command lines of ha-dispatcher and of services have in common: exit codes, tables, JSON,
+// text that is safe for a terminal, and errors that name the settings at fault.
 package console
 
 import (

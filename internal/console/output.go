@@ -7,6 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"unicode"
+	"unicode/utf8"
 )
 
 // NewTable returns a writer that aligns tab-separated cells in columns, two spaces apart. The caller must flush it.
@@ -22,7 +23,7 @@ func PrintJSON(w io.Writer, v any) error {
 // Plain makes untrusted text, such as names and reasons, safe for a terminal. It escapes unprintable characters as Go
 // does, because line breaks could forge rows and escape sequences could control the terminal.
 func Plain(text string) string {
-	if strings.IndexFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) < 0 {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return text
 	}
 	quoted := strconv.Quote(text)

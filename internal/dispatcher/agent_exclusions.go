@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
@@ -26,20 +27,21 @@ const (
 // PauseAgent keeps new drivers and executors off an agent until ResumeAgent is called. If agentID is empty, it pauses all
 // agents of the host, including later ones.
 func (s *Service) PauseAgent(ctx context.Context, agentID, host, note string, req Request) error {
-	cmd := &fsmpb.PauseAgent{AgentId: agentID, Host: host, Paused: true, Note: query.Redact(note), User: req.User}
-	return s.writeKeyed(ctx, fsm.NumberPauseAgent, "pause agent "+agentID+host, req, cmd)
+	note = redact.Text(s.Redaction(), note) // those who display it know only the default pattern
+	cmd := &fsmpb.PauseAgent{AgentId: agentID, Host: host, Paused: true, Note: note, User: req.User}
+	return s.writeKeyed(ctx, fsmpb.NumberPauseAgent, "pause agent "+agentID+host, req, cmd)
 }
 
 // ResumeAgent ends the pause and the exclusions of an agent or, if agentID is empty, of a host. Its failures so far no longer count.
 func (s *Service) ResumeAgent(ctx context.Context, agentID, host string, req Request) error {
 	cmd := &fsmpb.PauseAgent{AgentId: agentID, Host: host, User: req.User}
-	return s.writeKeyed(ctx, fsm.NumberPauseAgent, "resume agent "+agentID+host, req, cmd)
+	return s.writeKeyed(ctx, fsmpb.NumberPauseAgent, "resume agent "+agentID+host, req, cmd)
 }
 
 // requestAgentReview wakes maintainExclusions if a change may be a failure on an agent, or its resumption. It never blocks.
 func (l *Leader) requestAgentReview(c *fsm.Change) {
 	switch c.Event {
-	case fsm.EventDropped, fsm.EventRetry, fsm.EventFailed, fsm.EventLost, fsm.EventEnded, fsm.JournalAgentResumed:
+	case fsm.EventDropped, fsm.EventRetry, fsm.EventFailed, fsm.EventLost, fsm.EventEnded, fsmpb.JournalAgentResumed:
 		select {
 		case l.agentReviews <- struct{}{}:
 		default:
@@ -93,7 +95,7 @@ func (l *Leader) reviewAgents(evidence *agenthealth.Evidence) (changes []*fsmpb.
 // commitExclusions commits changes, and reports whether any has taken effect. The next review repeats those that fail.
 func (l *Leader) commitExclusions(ctx context.Context, w *framework.Writer, changes []*fsmpb.ChangeAgentExclusion) (changed bool) {
 	for _, c := range changes {
-		if l.svc.log.Status().MinVersion < commandset.AgentExclusionsSince || w.Do(ctx, fsm.NumberChangeAgentExclusion, c) != nil {
+		if l.svc.log.Status().MinVersion < commandset.AgentExclusionsSince || w.Do(ctx, fsmpb.NumberChangeAgentExclusion, c) != nil {
 			continue
 		}
 		changed = true

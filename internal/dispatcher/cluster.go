@@ -111,13 +111,13 @@ func (s *Service) NodeURLs() (urls []string) {
 // Announce publishes this node's addresses to the cluster. It returns once they are committed, or with
 // ctx.Err().
 func (s *Service) Announce(ctx context.Context, n *fsm.Node) error {
-	return s.writeUnkeyed(ctx, fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
+	return s.writeUnkeyed(ctx, fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
 }
 
 // ResetFramework allows a new framework id after Mesos has removed the old one.
 // Drivers that were running under it are lost; supervised ones start again.
 func (s *Service) ResetFramework(ctx context.Context) error {
-	r, err := s.write(ctx, fsm.NumberFrameworkEvent, s.stamp("", ""),
+	r, err := s.write(ctx, fsmpb.NumberFrameworkEvent, s.stamp("", ""),
 		&fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, Message: "reset by an operator"}, nil)
 	switch {
 	case err != nil:
@@ -138,7 +138,7 @@ type Retirement struct {
 
 // Retire retires the cluster or, with r.Undo, reinstates it.
 func (s *Service) Retire(ctx context.Context, r Retirement) error {
-	return s.writeUnkeyed(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: !r.Undo, EvenIfSubscribed: r.Force})
+	return s.writeUnkeyed(ctx, fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: !r.Undo, EvenIfSubscribed: r.Force})
 }
 
 // Leader returns the id of the leader as far as this node knows, or "".

@@ -52,7 +52,7 @@ func TestTheClusterReportsEachKindOfTrouble(t *testing.T) {
 			t.Errorf("an expired certificate: got %+v, want a warning", c.Certificates[0])
 		}
 
-		s.apply(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+		s.apply(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 		fw := report(s.log.Status()).Framework
 		assert.Equal(t, "the cluster is reported as retired", fw.Retired, true)
 		assert.Equal(t, "the retired cluster refuses drivers", fw.RefusesDrivers, true)

@@ -17,11 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/timedlog"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -48,16 +47,16 @@ type Config struct {
 	Role string
 	// Master returns a client for the Mesos master. The leader asks it for Mesos' roles, so that drivers leave room for
 	// executors under their quotas. Optional.
-	Master func() *operator.Client
+	Master func() *mesosapi.Client
 	// PrivateElection reports whether it takes the password in Launch.Master to find the leading master in ZooKeeper.
 	// Drivers then get that master's address instead. Optional.
 	PrivateElection func() bool
-	// ReadFile reads the files of tasks, like sandbox.Reader.Read. It is called concurrently.
+	// ReadFile reads the files of tasks, like mesosapi.FileReader.Read. It is called concurrently.
 	// Optional: without it, drivers have no logs, and only the status says why one failed.
-	ReadFile func(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error)
-	// LiveTasks lists the tasks of a framework, like operator.Client.LiveTasks. Optional: without it, a driver that
+	ReadFile func(ctx context.Context, f mesosapi.TaskFile, offset int64) (data []byte, size int64, err error)
+	// LiveTasks lists the tasks of a framework, like mesosapi.Client.LiveTasks. Optional: without it, a driver that
 	// was launched after a backup cannot authenticate once that backup is restored.
-	LiveTasks func(ctx context.Context, frameworkID string) ([]operator.Task, error)
+	LiveTasks func(ctx context.Context, frameworkID string) ([]mesosapi.Task, error)
 
 	// WebhookDialer opens the connections to webhooks. Default TCP.
 	WebhookDialer raftstore.Transport
@@ -143,7 +142,7 @@ func (c Config) withDefaults() Config {
 	if c.LogTime == nil {
 		c.LogTime = c.Clock
 	}
-	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default()))
+	c.Logger = syncutil.NewTimedLogger(cmp.Or(c.Logger, slog.Default()))
 	return c
 }
 
@@ -157,7 +156,7 @@ func (c *Config) failpoint(ctx context.Context, name string) error {
 
 // PolicyOf reads the replicated part of the configuration. The error joins one error for each invalid value, and each
 // names its key.
-func PolicyOf(conf launch.Conf) (*fsm.Policy, error) {
+func PolicyOf(conf sparkconf.Conf) (*fsm.Policy, error) {
 	r := &sparkconf.Reader{Conf: conf}
 	p := fsm.DefaultPolicy()
 	p.RetainedDrivers = int32(r.Int(sparkconf.RetainedDrivers))
@@ -183,7 +182,7 @@ func PolicyOf(conf launch.Conf) (*fsm.Policy, error) {
 
 // ConfigOf reads the dispatcher's settings from a configuration. The caller must
 // set Launch, NewMesos and everything else that is not a property.
-func ConfigOf(conf launch.Conf) (Config, error) {
+func ConfigOf(conf sparkconf.Conf) (Config, error) {
 	policy, err := PolicyOf(conf)
 	r := &sparkconf.Reader{Conf: conf}
 	c := Config{

@@ -55,7 +55,7 @@ func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Durat
 		if len(due.DriverIds) == 0 {
 			return wait, nil
 		}
-		if _, err := w.Write(ctx, fsm.NumberExpireDrivers, due); err != nil {
+		if _, err := w.Write(ctx, fsmpb.NumberExpireDrivers, due); err != nil {
 			return 0, err
 		}
 	}

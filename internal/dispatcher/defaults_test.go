@@ -31,7 +31,7 @@ func serviceWithDefaults(t *testing.T) (*Service, *fake.Log) {
 	}
 	log.Answer = func(context.Context, []byte) ([]byte, error) { return []byte("{}"), nil }
 	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}
-	if err := s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
+	if err := s.writeUnkeyed(t.Context(), fsmpb.NumberFrameworkEvent, subscribe); err != nil {
 		t.Fatal(err)
 	}
 	return s, log
@@ -150,7 +150,7 @@ func TestTheDefaultLimitDependsOnWhichDriversCount(t *testing.T) {
 	for want, properties := range map[int32]map[string]string{
 		10_000: {}, 200: {countLaunched: "true"}, 7: {countLaunched: "true", limit: "7"},
 	} {
-		assert.Equal(t, fmt.Sprint("the limit with ", properties), assert.Must(PolicyOf(launch.NewConf(properties))).MaxDrivers, want)
+		assert.Equal(t, fmt.Sprint("the limit with ", properties), assert.Must(PolicyOf(sparkconf.New(properties))).MaxDrivers, want)
 	}
 	assert.Equal(t, "the limit of a zero Config", Config{}.withDefaults().Policy.MaxDrivers, 10_000)
 }
@@ -175,10 +175,10 @@ func TestAnUnknownPropertyOfTheDispatcherIsRefusedUnlessItIsStored(t *testing.T)
 	assert.NoError(t, err)
 	cmd, stamp := assert.Must(s.submission(d)), s.stamp("submit", "key")
 	stamp.Fingerprint = fingerprint("key", cmd)
-	id := assert.Must(s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd, nil)).DriverId
+	id := assert.Must(s.write(ctx, fsmpb.NumberSubmitDriver, stamp, cmd, nil)).DriverId
 	stored := assert.Must(s.draftSchedule(ctx, "nightly", daily, commandWith(), "")).schedule
 	stored.Driver.Spec = cmd.Spec
-	assert.NoError(t, s.writeUnkeyed(ctx, fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: stored}))
+	assert.NoError(t, s.writeUnkeyed(ctx, fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: stored}))
 
 	assert.Equal(t, "the driver of a retry", assert.Must(s.Submit(ctx, sub, Request{Key: "key"})).DriverID, id)
 	assert.Contains(t, fmt.Sprint(assert.Must(s.Resubmit(ctx, id, Request{})).Warnings), advice)
@@ -199,7 +199,7 @@ func TestAnotherDefaultQueueLeavesAPrivateScheduleWhereItIs(t *testing.T) {
 	assert.Equal(t, "the queue of a public schedule", queueAfterChange(commandWith()), launch.DefaultQueue)
 
 	private := &fsm.Quota{Queue: "urgent", AllowedUsers: []string{"ann"}, Private: true}
-	assert.NoError(t, s.writeUnkeyed(ctx, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: private}))
+	assert.NoError(t, s.writeUnkeyed(ctx, fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: private}))
 	assert.Equal(t, "the queue of a private schedule", queueAfterChange(commandWith()), "urgent")
 	assert.Equal(t, "the queue that a change names", queueAfterChange(commandWith(launch.KeyQueue, "default")), launch.DefaultQueue)
 }
@@ -242,7 +242,7 @@ func TestALaggingNodeDoesNotRefuseTheRetryOfWhatAnEarlierReleaseHasAccepted(t *t
 	assert.NoError(t, err)
 	cmd, stamp := assert.Must(s.submission(d)), s.stamp("submit", "key")
 	stamp.Fingerprint = fingerprint("key", cmd)
-	s.log = laggingLog{loneLog{log}, func() { assert.Must(s.write(t.Context(), fsm.NumberSubmitDriver, stamp, cmd, nil)) }}
+	s.log = laggingLog{loneLog{log}, func() { assert.Must(s.write(t.Context(), fsmpb.NumberSubmitDriver, stamp, cmd, nil)) }}
 
 	receipt, err := s.Submit(t.Context(), sub, Request{Key: "key"})
 	assert.NoError(t, err)

@@ -18,6 +18,7 @@
 // record.go, and asks driver_policy.go what to launch. A submission starts in driver_submit.go, a
 // kill in service.go, and the runs of schedules in schedule_runs.go.
 //
-// Among the subpackages, launch turns a submission into a Mesos task, placement offers the planner
-// to other programs, rest serves Spark's protocol, and ui serves web pages.
+// The leader also sends the messages of webhooks; see webhooks.go.
+//
+// Package launch turns a submission into a Mesos task, rest serves Spark's protocol, and ui serves web pages.
 package dispatcher

@@ -91,7 +91,7 @@ func (p *driverPolicy) launchBatch(ctx context.Context) error {
 		return nil
 	}
 	began := time.Now()
-	res, err := p.session.Writer().Write(ctx, fsm.NumberLaunchDrivers, body)
+	res, err := p.session.Writer().Write(ctx, fsmpb.NumberLaunchDrivers, body)
 	if err != nil {
 		return fmt.Errorf("commit launch intents: %w", err)
 	}
@@ -204,10 +204,10 @@ func (p *driverPolicy) buildTask(v *fsm.View, a *planner.Accept, d *fsm.Driver, 
 	}
 	intent := &fsmpb.Launch{
 		DriverId: d.ID, Attempt: d.NextAttempt, TaskId: taskID,
-		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, maxHostBytes), FrameworkId: appID, TaskUser: queueUser,
+		AgentId: a.AgentID, AgentHost: fsmpb.Clip(a.Host, maxHostBytes), FrameworkId: appID, TaskUser: queueUser,
 	}
 	place := launch.Placement{
-		TaskID: taskID, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
+		TaskID: taskID, AgentID: a.AgentID, FrameworkID: intent.FrameworkId,
 		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes, QueueUser: queueUser,
 	}
 	if svc.cfg.PrivateElection != nil && svc.cfg.PrivateElection() {

@@ -10,15 +10,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 )
 
 // A driver that gets its executors from the nodes needs the Spark plug-in. Its task usually starts with a bootstrap, a
-// small program that downloads the plug-in from any node (see dispatcher/internal/bootstrap). A failed download is not
+// small program that downloads the plug-in from any node (see internal/launch). A failed download is not
 // the driver's fault, so the code in this file recognizes it, and turns the task's failure into a dropped launch, which
 // returns the driver to the queue.
 
@@ -60,34 +60,34 @@ func mayBootstrap(d *fsm.Driver) bool {
 			failed++
 		}
 	}
-	return failed < failedlaunch.MaxRelaunches
+	return failed < agenthealth.MaxRelaunches
 }
 
 // checkBootstrap implements framework.Config.CheckStatus. If st may mean that the task's script has given up before Spark, it
 // returns a check that the engine runs before committing st, and otherwise nil. A driver could exit with the same status as
 // the script, so the check reads the task's stderr before it rewrites st to TASK_DROPPED.
 func (l *Leader) checkBootstrap(st *fsm.Status) func(context.Context) {
-	if st.State != int32(fsm.TaskFailed) || hasReason(st, mesos.REASON_RECONCILIATION) {
+	if st.State != int32(fsmpb.TaskFailed) || hasReason(st, mesos.REASON_RECONCILIATION) {
 		return nil
 	}
-	if !bootstrap.MayHaveFailed(st.Message) && !bootstrap.CheckMayHaveFailed(st.Message) {
+	if !launch.DownloadMayHaveFailed(st.Message) && !launch.CheckMayHaveFailed(st.Message) {
 		return nil
 	}
 	d, desc := l.svc.startingDriver(st.TaskId)
 	switch {
 	case d == nil:
-	case bootstrap.CheckMayHaveFailed(st.Message) && len(failedlaunch.Series(d)) < failedlaunch.MaxRelaunches:
+	case launch.CheckMayHaveFailed(st.Message) && len(agenthealth.FailedLaunches(d)) < agenthealth.MaxRelaunches:
 		return func(ctx context.Context) {
 			stderr, _ := l.readStderr(ctx, d.Current()) // without it, nothing proves that the job has not run
-			if line := bootstrap.CheckFailure(stderr); line != "" {
-				st.State, st.Message = int32(fsm.TaskDropped), line
+			if line := launch.CheckFailure(stderr); line != "" {
+				st.State, st.Message = int32(fsmpb.TaskDropped), line
 			}
 		}
-	case bootstrap.MayHaveFailed(st.Message) && l.svc.downloadsPlugin(d, desc):
+	case launch.DownloadMayHaveFailed(st.Message) && l.svc.downloadsPlugin(d, desc):
 		return func(ctx context.Context) {
 			// If the agent does not respond, the exit status is the best evidence there is.
-			if stderr, err := l.readStderr(ctx, d.Current()); err != nil || bootstrap.Failed(stderr) {
-				st.State, st.Message = int32(fsm.TaskDropped), bootstrap.Failure
+			if stderr, err := l.readStderr(ctx, d.Current()); err != nil || launch.DownloadHasFailed(stderr) {
+				st.State, st.Message = int32(fsmpb.TaskDropped), launch.BootstrapFailure
 			}
 		}
 	}
@@ -116,12 +116,12 @@ func (l *Leader) readStderr(ctx context.Context, a *fsm.Attempt) (string, error)
 func (s *Service) deferReconciledFailures(all []*fsm.Status) {
 	for i, st := range all {
 		repeated := hasReason(st, mesos.REASON_RECONCILIATION) || hasReason(st, mesos.REASON_AGENT_REREGISTERED)
-		if st.State != int32(fsm.TaskFailed) || !repeated {
+		if st.State != int32(fsmpb.TaskFailed) || !repeated {
 			continue
 		}
 		if d, found := s.state.Driver(fsm.DriverOfTask(st.TaskId)); found && query.IsStaging(d, st.TaskId) {
 			all[i] = proto.CloneOf(st)
-			all[i].State = int32(fsm.TaskStaging)
+			all[i].State = int32(fsmpb.TaskStaging)
 		} else if d, _ := s.startingDriver(st.TaskId); d != nil {
 			all[i] = proto.CloneOf(d.Current().Last)
 		}

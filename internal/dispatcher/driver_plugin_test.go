@@ -12,14 +12,13 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 var (
@@ -31,7 +30,7 @@ var (
 func bootstrapping(stderr *string) func(*dispatcher.Config) {
 	return func(c *dispatcher.Config) {
 		c.Launch.DriverMaster, c.Launch.Plugin, c.Launch.Bootstrap = launch.PluginScheme, wholePlugin, []byte("bootstrap")
-		c.ReadFile = func(ctx context.Context, _ sandbox.File, offset int64) ([]byte, int64, error) {
+		c.ReadFile = func(ctx context.Context, _ mesosapi.TaskFile, offset int64) ([]byte, int64, error) {
 			if stderr == nil {
 				<-ctx.Done()
 				return nil, 0, ctx.Err()
@@ -110,7 +109,7 @@ func TestATaskAcceptsNoPluginOfARefusedMember(t *testing.T) {
 }
 
 func TestAFailedBootstrapIsADroppedLaunch(t *testing.T) {
-	ours, theirs := "Cannot download\n"+bootstrap.Failure+"\nI1226 process.cpp] Stopped\n", "Exception in thread main\n"
+	ours, theirs := "Cannot download\n"+launch.BootstrapFailure+"\nI1226 process.cpp] Stopped\n", "Exception in thread main\n"
 	for rule, tc := range map[string]struct {
 		conf    props
 		stderr  *string
@@ -131,7 +130,7 @@ func TestAFailedBootstrapIsADroppedLaunch(t *testing.T) {
 			id := s.submit(tc.conf)
 			m.Update(s.start(m, id).TaskID.Value, "agent", mesos.TASK_FAILED, exit(tc.message))
 			d := s.in(id, tc.want)
-			if a := d.Current(); tc.want == fsm.DriverQueued && (!a.Dropped || a.Last.Message != bootstrap.Failure || d.Retries != 0) {
+			if a := d.Current(); tc.want == fsm.DriverQueued && (!a.Dropped || a.Last.Message != launch.BootstrapFailure || d.Retries != 0) {
 				t.Errorf("%+v, attempt %+v", d, a)
 			}
 		}))
@@ -164,7 +163,7 @@ func TestADriverThatFindsJavaNowhereFailsAfterSixLaunches(t *testing.T) {
 	onStage(t, bootstrapping(new(noJava)), func(t *testing.T, s *stage, m *fake.Mesos) {
 		s.members("n1")
 		id := s.submit(sparkDriver)
-		for range failedlaunch.MaxRelaunches + 1 {
+		for range agenthealth.MaxRelaunches + 1 {
 			m.Update(s.start(m, id).TaskID.Value, "agent", mesos.TASK_FAILED, exit("Command exited with status 214"))
 		}
 		s.in(id, fsm.DriverFailed)
@@ -245,7 +244,7 @@ func TestADriverThatHasRegisteredAnApplicationIsPastItsBootstrap(t *testing.T) {
 		s.announce("n1", "A")
 		id := s.submit(sparkDriver)
 		s.start(m, id)
-		s.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		s.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App:               &fsmpb.RegisterApp{AppId: "app", Spec: []byte("{}"), FrameworkId: s.in(id, fsm.DriverRunning).Current().FrameworkID},
 			FailoverTimeoutMs: 60_000,
 		})

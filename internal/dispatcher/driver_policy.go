@@ -15,7 +15,7 @@ import (
 )
 
 // This file has the dispatcher's framework.Policy, which decides when to plan and carries out the plans. The planner
-// itself is in internal/shared/planner. Place takes a round through three stages:
+// itself is in internal/planner. Place takes a round through three stages:
 //
 //   - planIfNeeded starts a plan on another goroutine, unless it is clear that nothing could be launched.
 //   - pollPlan adopts the finished plan, declines the offers that it leaves unused, and catches up with the changes
@@ -180,7 +180,7 @@ func (p *driverPolicy) observeRoomChange(c *fsm.Change) {
 		p.leader.board.CatchUp()
 	}
 	switch {
-	case c.Kind == fsm.ChangeQuota, c.Event == fsm.JournalAgentResumed, (freed || launched) && p.last.NumOverLimit > 0:
+	case c.Kind == fsm.ChangeQuota, c.Event == fsmpb.JournalAgentResumed, (freed || launched) && p.last.NumOverLimit > 0:
 		p.last.stale = true
 		p.revive()
 	case (freed || launched) && p.last.NumBlocked > 0: // room is no longer set aside for an executor once it is launched
@@ -337,8 +337,8 @@ func (p *driverPolicy) reject(ctx context.Context, id, reason string) error {
 		reason = p.leader.svc.redact(d.Spec, reason)
 	}
 	p.leader.logger.Warn("driver can never be launched", "driver", id, "reason", reason)
-	cmd := &fsmpb.RejectDriver{DriverId: id, Reason: fsm.Clip(reason, maxReasonBytes)}
-	_, err := p.session.Writer().Write(ctx, fsm.NumberRejectDriver, cmd)
+	cmd := &fsmpb.RejectDriver{DriverId: id, Reason: fsmpb.Clip(reason, maxReasonBytes)}
+	_, err := p.session.Writer().Write(ctx, fsmpb.NumberRejectDriver, cmd)
 	return err
 }
 

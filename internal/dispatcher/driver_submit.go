@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
@@ -31,7 +31,7 @@ type Receipt struct {
 	DriverID string
 	Repeated bool            // this is the outcome of an earlier request with the same key
 	Skipped  bool            // ResubmitOnce has submitted nothing; DriverID is the earlier resubmission
-	Warnings []string        // for properties that are unknown or have no effect
+	Warnings []string        // about the settings, and about the chances of a launch
 	Run      api.RunDecision // only for SubmitRun
 	// Differences names the parts in which a named run differs from the job of DriverID; see api.SubmissionResponse.
 	Differences []string
@@ -112,7 +112,7 @@ func (s *Service) submit(
 	if err != nil && !s.state.IsRetry(stamp.RequestID, cmd) {
 		return Receipt{}, err
 	}
-	r, err := s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd, req.Trace)
+	r, err := s.write(ctx, fsmpb.NumberSubmitDriver, stamp, cmd, req.Trace)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -159,7 +159,7 @@ func explainRefusal(r *fsmpb.Result, d *launch.Description, cmd *fsmpb.SubmitDri
 	return ""
 }
 
-// submission returns the SubmitDriver command for d, with the driver defaults applied. It returns an
+// submission returns the SubmitDriver command for d, with the driver defaults applied. It returns a
 // *launch.InvalidError if a limit or the container is invalid, or if the cluster cannot deliver the driver's uploaded files yet.
 func (s *Service) submission(d *launch.Description) (*fsmpb.SubmitDriver, error) {
 	limits, invalid := limitsOf(d, s.cfg.Launch.DriverDefaults)
@@ -167,7 +167,8 @@ func (s *Service) submission(d *launch.Description) (*fsmpb.SubmitDriver, error)
 		return nil, invalid[0]
 	}
 	if d.AppResource == "" && d.Command == "" && sparkconf.IsServer(d.MainClass) && s.commandSet() < commandset.ServersSince {
-		return nil, hold.BlockersOf(commandset.ServersSince, s.state, s.log.Status().Members).Err(fsm.CodeNotReady, "for a server without a jar")
+		return nil, propose.BlockersOf(commandset.ServersSince, s.state, s.log.Status().Members).Err(fsm.CodeNotReady,
+			"for a server without a jar")
 	}
 	if taskuser.MountKey(d.Property) != "" { // a view is too costly for every submission
 		if err := s.CheckContainer(s.state.View(), d); err != nil {

@@ -38,7 +38,7 @@ func TestAWrongReplacementIsRefusedAndKillsNothing(t *testing.T) {
 		s.log = loneLog{log}
 		log.Clocked.Store(true)
 		subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}
-		if err := s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
+		if err := s.writeUnkeyed(t.Context(), fsmpb.NumberFrameworkEvent, subscribe); err != nil {
 			t.Fatal(err)
 		}
 		sub := launch.Submission{Properties: map[string]string{launch.KeyAppName: c.name, sparkconf.DriverCommand.Name: "true"}}
@@ -58,15 +58,15 @@ func TestTheRefusalOfASubmissionNamesItsMissingFile(t *testing.T) {
 	log.Version.Store(fsm.CommandVersion)
 	log.Clocked.Store(true)
 	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}
-	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe))
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsmpb.NumberFrameworkEvent, subscribe))
 	present := uploadref.Ref{SHA256: strings.Repeat("a", 64), Name: "present"}
 	missing := uploadref.Ref{SHA256: strings.Repeat("b", 64), Name: "missing"}
-	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: present.SHA256}}))
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: present.SHA256}}))
 	properties := map[string]string{sparkconf.DriverCommand.Name: "true", sparkconf.Files.Name: present.String() + "," + missing.String()}
 	_, err := s.Submit(t.Context(), launch.Submission{Properties: properties}, Request{Key: "key"})
 	assert.ErrorContains(t, err, "send it with --upload. Its name is missing")
 
-	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: missing.SHA256}}))
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: missing.SHA256}}))
 	_, err = s.Submit(t.Context(), launch.Submission{Properties: properties}, Request{Key: "key"})
 	assert.ErrorContains(t, err, "Its name is missing") // a repetition gets the first response
 }

@@ -14,11 +14,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher/driverplan"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -290,13 +290,13 @@ func explainExclusion(x *fsm.AgentExclusion) string {
 
 // explainFailedLaunch returns the reason for a driver that avoids the agents on which its launches have failed.
 func explainFailedLaunch(d *fsm.Driver) string {
-	failed := failedlaunch.Series(d)
+	failed := agenthealth.FailedLaunches(d)
 	if len(failed) == 0 {
 		return "waiting a moment for room on another agent than the one on which it has failed"
 	}
-	retryAt := query.Time(max(d.NotBeforeMs, d.ChangedMs)).Add(failedlaunch.Patience(len(failed)))
+	retryAt := query.Time(max(d.NotBeforeMs, d.ChangedMs)).Add(agenthealth.Patience(len(failed)))
 	wanted := "another agent"
-	if len(failed) == failedlaunch.MaxRelaunches {
+	if len(failed) == agenthealth.MaxRelaunches {
 		wanted += " for its last launch, if possible one that is known to work"
 	}
 	return fmt.Sprintf("waiting for room on %s, because the launch on %s failed: %s; it may use any agent again from %s, "+
@@ -332,10 +332,10 @@ func explainHeldRun(v *fsm.View, d *fsm.Driver) string {
 		return "it may have run after the restored backup was made, so it continues only if Mesos still has it"
 	}
 	if s, found := v.Schedule(d.Run.Schedule); found {
-		if s.HoldsBackfill() && d.Run.Kind == fsm.RunBackfill {
+		if s.HoldsBackfill() && d.Run.Kind == fsmpb.RunBackfill {
 			return fmt.Sprintf("its backfill is on hold until schedule %s is resumed", s.Name)
 		}
-		for _, other := range schedulequery.Runs(v, s) {
+		for _, other := range query.ScheduleRuns(v, s) {
 			if !other.State.Terminal() && !other.Run.Held {
 				return fmt.Sprintf("run %s has not ended, and the overlap rule of its schedule is %s", other.ID, s.Overlap)
 			}

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -72,7 +72,7 @@ func TestAWaitingDriverReportsWhatItWaitsFor(t *testing.T) {
 		want(small, "not due before 00:00:0")
 
 		m.Stream <- scheduler.EventDisconnected{Err: errBroken}
-		wait.Until(s.t, "the subscription to end", func() bool { return !s.leader.Status().Subscribed })
+		testutil.WaitUntil(s.t, "the subscription to end", func() bool { return !s.leader.Status().Subscribed })
 		want(first, "the leader is not subscribed to Mesos: broken")
 		if why := s.svc.MesosProblem(t.Context()); why != "broken" {
 			t.Errorf("the leader is not subscribed: %q", why)
@@ -153,14 +153,14 @@ func TestADriverWithAnIdleExecutorDoesNotWaitForItsFirst(t *testing.T) {
 		m.Update(id, "agent", mesos.TASK_RUNNING)
 		d := s.in(id, fsm.DriverRunning)
 		framework := d.Current().FrameworkID
-		s.apply(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "app", FrameworkId: framework}, FailoverTimeoutMs: 600_000})
-		s.apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+		s.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "app", FrameworkId: framework}, FailoverTimeoutMs: 600_000})
+		s.apply(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 			AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework},
 		})
-		s.apply(fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
+		s.apply(fsmpb.NumberLaunchTasks, &fsmpb.LaunchTasks{
 			AppId: "app", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a", Cpus: 1}}, Executors: []*fsm.AgentExecutor{{AgentId: "a"}},
 		})
-		s.apply(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+		s.apply(fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
 			AppId: "app", Statuses: []*fsm.Status{{TaskId: "0", AgentId: "a", State: int32(mesos.TASK_FINISHED)}},
 		})
 		if p := s.svc.Waiting(t.Context(), d); p != nil {
@@ -181,17 +181,17 @@ func TestARunningDriverWaitsForItsFirstExecutor(t *testing.T) {
 		if p := s.svc.Waiting(t.Context(), d); p != nil {
 			t.Errorf("without an application: %+v", p)
 		}
-		s.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		s.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App:               &fsmpb.RegisterApp{AppId: "app", FrameworkId: d.Current().FrameworkID, Totals: []*fsm.ProfileTotal{{Total: 1}}},
 			FailoverTimeoutMs: 600_000,
 		})
 		if p := s.svc.Waiting(t.Context(), d); p == nil || p.Reason != "no executor yet: app is too large" {
 			t.Errorf(`Waiting = %+v, want the reason "no executor yet: app is too large"`, p)
 		}
-		s.apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+		s.apply(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 			AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: d.Current().FrameworkID},
 		})
-		s.apply(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{
+		s.apply(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{
 			AppId: "app", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a", Host: "a", Cores: 1, MemMib: 100}},
 		})
 		if p := s.svc.Waiting(t.Context(), d); p != nil {

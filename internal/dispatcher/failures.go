@@ -12,9 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/diagnose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -89,7 +89,7 @@ func missedFailures(v *fsm.View) (tasks []string) {
 // isUndiagnosed reports whether an attempt has failed and has no reason on record. That includes a launch after which
 // the driver has returned to the queue, because only its stderr says why a file could not be fetched.
 func isUndiagnosed(a *fsm.Attempt) bool {
-	failed := a.Last != nil && (fsm.TaskState(a.Last.State) == fsm.TaskFailed || hasReason(a.Last, mesos.REASON_CONTAINER_LAUNCH_FAILED))
+	failed := a.Last != nil && (fsm.TaskState(a.Last.State) == fsmpb.TaskFailed || hasReason(a.Last, mesos.REASON_CONTAINER_LAUNCH_FAILED))
 	return a.EndedMs != 0 && failed && a.Failure == nil
 }
 
@@ -115,7 +115,7 @@ func (l *Leader) tryDiagnose(ctx context.Context, w *framework.Writer, task stri
 	}
 }
 
-// diagnoseFailure reads the end of a failed task's output, and commits the reason that package diagnose finds there. The
+// diagnoseFailure reads the end of a failed task's output, and commits the reason that package query finds there. The
 // output is redacted first, because the reason is stored in the log. It does nothing if the task needs no diagnosis, so
 // a task may be passed more than once.
 func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task string) error {
@@ -147,22 +147,22 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 	if err != nil {
 		return err
 	}
-	failure := diagnose.Stderr(stderr)
+	failure := query.Diagnose(stderr)
 	// A PySpark driver's traceback is in stdout.
 	if failure.Reason == "" || strings.HasSuffix(desc.AppResource, ".py") {
 		stdout, err := redactedTail("stdout")
 		if err != nil {
 			return err
 		}
-		failure = diagnose.Both(stderr, stdout)
+		failure = query.DiagnoseBoth(stderr, stdout)
 	}
-	if warning := container.UnreadableSandbox(stderr, failure.Reason); warning != "" && l.svc.needsSandbox(desc, failure.Reason) {
+	if warning := spark.UnreadableSandbox(stderr, failure.Reason); warning != "" && l.svc.needsSandbox(desc, failure.Reason) {
 		failure.Reason = warning
 	}
 	if err := l.svc.cfg.failpoint(ctx, FailFailureRead); err != nil {
 		return err
 	}
-	return w.Do(ctx, fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: failure})
+	return w.Do(ctx, fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: failure})
 }
 
 // needsSandbox reports whether the agent of a driver fetches the application's own file, or one that reason names.

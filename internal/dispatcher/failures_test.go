@@ -13,18 +13,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // printing configures a node whose tasks all have this output.
 func printing(stderr, stdout string) func(*dispatcher.Config) {
 	return func(c *dispatcher.Config) {
-		c.ReadFile = func(_ context.Context, f sandbox.File, offset int64) ([]byte, int64, error) {
+		c.ReadFile = func(_ context.Context, f mesosapi.TaskFile, offset int64) ([]byte, int64, error) {
 			text := map[string]string{"stderr": stderr, "stdout": stdout}[f.Name]
 			size := int64(len(text))
 			return []byte(text[min(offset, size):]), size, nil
@@ -110,7 +110,7 @@ func TestTheReasonForAFailureHidesTheSecretsOfTheDriverDefaults(t *testing.T) {
 }
 
 func TestASandboxThatTheImagesUserCannotReadIsTheReasonForAMissingFile(t *testing.T) {
-	cmd := exec.Command("/bin/sh", "-c", container.WritableSandbox(""))
+	cmd := exec.Command("/bin/sh", "-c", spark.WritableSandbox(""))
 	cmd.Env = append(os.Environ(), "MESOS_SANDBOX=/none", "TMPDIR="+t.TempDir())
 	warning := strings.TrimSpace(string(assert.Must(cmd.CombinedOutput())))
 	assert.Contains(t, warning, "cannot read", "user=UID", " /etc/passwd:/etc/passwd:ro ")

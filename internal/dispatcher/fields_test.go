@@ -11,10 +11,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // driverProperties returns the properties that can become fields of fsmpb.SubmitDriver: five of Spark's,
@@ -65,7 +66,7 @@ func serviceWithQueue() (*Service, *fake.Log) {
 func TestEveryFieldOfASubmissionIsPassedOn(t *testing.T) {
 	s, _ := serviceWithQueue()
 	description := func() *launch.Description {
-		d := fill.New[launch.Description]()
+		d := testutil.Filled[launch.Description]()
 		d.Queue, d.Properties = "urgent", sortedPairs(driverProperties())
 		return d
 	}
@@ -77,10 +78,11 @@ func TestEveryFieldOfASubmissionIsPassedOn(t *testing.T) {
 		return c
 	}
 	// Callers add the user, and an import adds the ID and the time.
-	fill.Written(t, submission(description()), "User DriverId SubmittedMs Repeats Once Replace NamedRun Supersede RequireSameJob "+
-		"ExecutorCores ExecutorMemMib")
+	testutil.WritesEveryField(t, submission(description()),
+		"User DriverId SubmittedMs Repeats Once Replace NamedRun Supersede RequireSameJob "+
+			"ExecutorCores ExecutorMemMib")
 	// Spec contains the whole description, so it would hide a field that is missing elsewhere.
-	fill.Reads(t, description, func(d *launch.Description) *fsmpb.SubmitDriver {
+	testutil.ReadsEveryField(t, description, func(d *launch.Description) *fsmpb.SubmitDriver {
 		d.Properties = description().Properties // arbitrary values would be invalid
 		c := submission(d)
 		c.IdPrefix, c.Spec = "", nil
@@ -89,7 +91,7 @@ func TestEveryFieldOfASubmissionIsPassedOn(t *testing.T) {
 }
 
 func importedDriver() *ImportedDriver {
-	in := fill.New[ImportedDriver]()
+	in := testutil.Filled[ImportedDriver]()
 	in.State, in.Submission.Properties = fsm.DriverRunning, driverProperties()
 	return in
 }
@@ -103,23 +105,24 @@ func TestEveryFieldOfAnImportedDriverIsPassedOn(t *testing.T) {
 		}
 		return c
 	}
-	fill.Reads(t, importedDriver, command, "Cores MemoryMiB") // a valid submission has its own
+	testutil.ReadsEveryField(t, importedDriver, command, "Cores MemoryMiB") // a valid submission has its own
 	// Spark's dispatcher stores neither the agent's host nor the user.
-	fill.Written(t, command(importedDriver()), "AgentHost Driver.User Driver.IdPrefix Driver.Repeats "+
+	testutil.WritesEveryField(t, command(importedDriver()), "AgentHost Driver.User Driver.IdPrefix Driver.Repeats "+
 		"Driver.Once Driver.Replace Driver.Supersede Driver.RequireSameJob Driver.NamedRun Driver.ExecutorCores Driver.ExecutorMemMib")
 }
 
 func TestEveryFieldOfAnInvalidSubmissionIsKept(t *testing.T) {
 	describe := func(in *ImportedDriver) *launch.Description { return describeUnchecked(*in) }
-	fill.Reads(t, importedDriver, describe,
+	testutil.ReadsEveryField(t, importedDriver, describe,
 		"Digest ID SubmittedMs State Attempt TaskID AgentID FrameworkID LaunchedMs Retries WaitSeconds NotBeforeMs Last")
-	fill.Written(t, describe(importedDriver()), "Command OverheadMiB GPUs Ports Constraints IgnoreFiles") // only a launch needs them
+	testutil.WritesEveryField(t, describe(importedDriver()),
+		"Command OverheadMiB GPUs Ports Constraints IgnoreFiles") // only a launch needs them
 }
 
 func TestALateImportIsRefusedInTheWordsThatMigrateExpects(t *testing.T) {
 	s, _ := serviceWithQueue()
 	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}
-	if err := s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
+	if err := s.writeUnkeyed(t.Context(), fsmpb.NumberFrameworkEvent, subscribe); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.predictImport("fw", "late"); err == nil || !strings.HasSuffix(err.Error(), "the import is over") {
@@ -131,17 +134,19 @@ func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 	s, log := serviceWithQueue()
 	log.Clocked.Store(true)
 	add := &fsmpb.AddFile{File: &fsmpb.File{Sha256: strings.Repeat("a", 64), User: "ann"}}
-	if err := s.writeUnkeyed(t.Context(), fsm.NumberAddFile, add); err != nil {
+	if err := s.writeUnkeyed(t.Context(), fsmpb.NumberAddFile, add); err != nil {
 		t.Fatal(err)
 	}
-	when := fill.New[ScheduleTimes]()
-	when.Cron, when.Timezone, when.Overlap = "@daily", "Europe/Berlin", fsm.OverlapAllow
+	when := testutil.Filled[ScheduleTimes]()
+	when.Cron = "@daily"
+	when.Timezone = "Europe/Berlin"
+	when.Overlap = schedule.OverlapAllow
 	when.CatchUp, when.Jitter = time.Hour, time.Minute
 	if _, err := s.SetSchedule(t.Context(), "nightly", *when, importedDriver().Submission, 0, Request{User: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	got, _ := log.State.View().Schedule("nightly")
-	fill.Written(t, got, "Driver.ExecutorCores Driver.ExecutorMemMib "+ // only with executors from the nodes
+	testutil.WritesEveryField(t, got, "Driver.ExecutorCores Driver.ExecutorMemMib "+ // only with executors from the nodes
 		"RestoredFromMs "+ // only after a restore
 		"Driver.RequireSameJob "+ // only for named runs
 		"Driver.IdPrefix Driver.DriverId Driver.SubmittedMs Driver.Supersede Driver.NamedRun "+ // not used by schedules
@@ -153,7 +158,7 @@ func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 func TestEveryFieldOfAQuotaIsPassedOn(t *testing.T) {
 	s, log := serviceWithQueue()
 	log.Clocked.Store(true)
-	all := fill.New[api.QuotaChange]()
+	all := testutil.Filled[api.QuotaChange]()
 	all.User, all.DryRun = "", false
 	all.AddUsers, all.RemoveUsers = nil, nil // they only edit AllowedUsers
 	assert.ErrorContains(t, s.SetQuota(t.Context(), *all, Request{}), "does not support Unix users")
@@ -165,7 +170,7 @@ func TestEveryFieldOfAQuotaIsPassedOn(t *testing.T) {
 		if err := s.SetQuota(t.Context(), change, Request{User: "ann"}); err != nil {
 			t.Fatal(err)
 		}
-		fill.Written(t, log.State.View().Quota(all.Queue, ""), "User") // a quota is for a queue or for a user
+		testutil.WritesEveryField(t, log.State.View().Quota(all.Queue, ""), "User") // a quota is for a queue or for a user
 	}
 }
 

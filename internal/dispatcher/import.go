@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -164,7 +164,7 @@ func (b *importBatcher) flush(ctx context.Context) error {
 func (b *importBatcher) write(ctx context.Context) (*fsmpb.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.s.cfg.SubmitWait)
 	defer cancel()
-	r, err := b.s.write(ctx, fsm.NumberImportDrivers, b.s.stamp("", ""), &b.cmd, nil)
+	r, err := b.s.write(ctx, fsmpb.NumberImportDrivers, b.s.stamp("", ""), &b.cmd, nil)
 	if err != nil && b.wroteEntry {
 		return nil, fmt.Errorf("%w: only some drivers were imported: %w", raftstore.ErrOutcomeUnknown, err)
 	}
@@ -204,7 +204,7 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 		}
 		// Its task must be tracked, even if it can't be launched again.
 		d = describeUnchecked(in)
-		warnings = append(warnings, "it is adopted but cannot be launched again: "+err.Error())
+		warnings = append(warnings, "it is adopted in the default queue, and perhaps it cannot be launched again: "+err.Error())
 	}
 	limits, invalid := limitsOf(d, s.cfg.Launch.DriverDefaults)
 	for _, err := range invalid {
@@ -228,14 +228,14 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 }
 
 // describeUnchecked describes a submission without validating it. The cores and the memory are those that the other
-// dispatcher reported, unless they make no sense.
+// dispatcher reported, unless they make no sense. With the constraints, they are all by which that dispatcher places a driver.
 func describeUnchecked(in ImportedDriver) *launch.Description {
 	s := in.Submission
 	d := &launch.Description{
 		Name: s.Properties[launch.KeyAppName], AppResource: s.AppResource, MainClass: s.MainClass, Args: s.Args,
 		Environment: sortedPairs(s.Environment), Properties: sortedPairs(s.Properties),
 		ClientSparkVersion: s.ClientSparkVersion, Cores: in.Cores, MemoryMiB: in.MemoryMiB,
-		Supervise: in.Supervise, Queue: launch.DefaultQueue,
+		Supervise: in.Supervise, Queue: launch.DefaultQueue, Constraints: s.Properties[launch.KeyConstraints],
 	}
 	if !(d.Cores >= 0) || math.IsInf(d.Cores, 0) { // the negation also catches NaN
 		d.Cores = 1
@@ -267,7 +267,7 @@ func (s *Service) CompleteImport(ctx context.Context, frameworkID string) error 
 		return nil
 	}
 	// As after a crash, nobody holds this subscription until the leader subscribes.
-	return s.writeUnkeyed(ctx, fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+	return s.writeUnkeyed(ctx, fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
 		Event: fsm.FrameworkSubscribe, FrameworkId: frameworkID, Message: "taken over from another dispatcher",
 	})
 }
@@ -285,30 +285,30 @@ func (s *Service) AwaitsImport() error {
 }
 
 // ImportRecord returns what the other dispatcher had stored when its drivers were imported. The read is Linearizable.
-func (s *Service) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
+func (s *Service) ImportRecord(ctx context.Context) (*importapi.Record, error) {
 	v, err := s.View(ctx, Linearizable)
 	if err != nil {
 		return nil, err
 	}
 	entries, whole := v.ImportRecord()
-	out := &api.ImportRecord{
+	out := &importapi.Record{
 		Supported: true, Whole: whole, RetainsAllDrivers: v.RetainsAllDrivers(),
-		Entries: make([]api.ImportEntry, len(entries)),
+		Entries: make([]importapi.Entry, len(entries)),
 	}
 	for i, e := range entries {
-		out.Entries[i] = api.ImportEntry{ID: e.Id, State: e.State, Attempt: e.Attempt, Digest: e.Digest, LeftOut: e.LeftOut}
+		out.Entries[i] = importapi.Entry{ID: e.Id, State: e.State, Attempt: e.Attempt, Digest: e.Digest, LeftOut: e.LeftOut}
 	}
 	return out, nil
 }
 
 // RecordLeftOut adds drivers that are not imported to the ImportRecord. It may be repeated, and has no effect
 // once the import is complete.
-func (s *Service) RecordLeftOut(ctx context.Context, frameworkID string, in api.ImportLeftOut) error {
+func (s *Service) RecordLeftOut(ctx context.Context, frameworkID string, in importapi.LeftOut) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
 	c := &fsmpb.ImportLeftOut{FrameworkId: frameworkID, Last: in.Last}
 	for id, digest := range in.Digests {
 		c.Entries = append(c.Entries, &fsmpb.ImportEntry{Id: id, Digest: digest})
 	}
-	return s.writeUnkeyed(ctx, fsm.NumberImportDrivers, &fsmpb.ImportDrivers{LeftOut: c})
+	return s.writeUnkeyed(ctx, fsmpb.NumberImportDrivers, &fsmpb.ImportDrivers{LeftOut: c})
 }

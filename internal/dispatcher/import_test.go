@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
@@ -96,4 +100,31 @@ func TestAnImportOfManySmallDriversIsSplit(t *testing.T) {
 	assert.NoError(t, errorOnly(svc.Import(t.Context(), "fw", toImport(501, command), false)))
 	assert.Equal(t, "entries", log.Entries(), 2)
 	assert.Equal(t, "drivers", log.State.View().Len(), 501)
+}
+
+func TestARunningDriverOfAnUndeclaredQueueIsLaunchedAgainAsSubmitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &fake.Log{State: fsm.New()}
+		svc := serviceOn(log, log.State)
+		in := toImport(1, launch.Submission{AppResource: "/a.jar", MainClass: "M", Properties: map[string]string{
+			"spark.app.name": "d", launch.KeyQueue: "gone", "spark.mesos.driver.constraints": "rack:a",
+		}})
+		id := in[0].ID
+		in[0].State, in[0].Supervise = fsm.DriverRunning, true
+		in[0].TaskID, in[0].AgentID = id, "agent"
+		in[0].Cores, in[0].MemoryMiB = 1, 1408
+		warnings := strings.Join(assert.Must(svc.Import(t.Context(), "fw", in, false))[0].Warnings, "\n")
+		assert.NoError(t, svc.CompleteImport(t.Context(), "fw"))
+
+		s := newStageOn(t, log, nil)
+		m := s.subscribed()
+		m.Update(id, "agent", mesos.TASK_FAILED)
+		d := s.in(id, fsm.DriverRetrying)
+		time.Sleep(10 * time.Second) // longer than the back-off
+		offers(m, "without a rack")
+		time.Sleep(time.Second)
+		assert.Equal(t, "the launches on an agent without the rack", len(m.Calls("ACCEPT")), 0)
+		assert.Equal(t, "the queue", d.Queue, launch.DefaultQueue)
+		assert.Contains(t, warnings, "it is adopted in the default queue")
+	})
 }

@@ -65,7 +65,7 @@ func (s *Service) WriteEvents(ctx context.Context) {
 func (s *Service) writeEvent(ctx context.Context, e journalEvent) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	_, err := s.write(ctx, fsm.NumberRecordEvent, e.stamp, &fsmpb.RecordEvent{Event: e.ClusterEvent}, nil)
+	_, err := s.write(ctx, fsmpb.NumberRecordEvent, e.stamp, &fsmpb.RecordEvent{Event: e.ClusterEvent}, nil)
 	if err != nil {
 		s.logUnrecorded(e.ClusterEvent, err)
 	}
@@ -88,7 +88,7 @@ func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
 		full, checksWhileFull = queueEvents(v, checksWhileFull)
 		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches), full)
 		for _, e := range events {
-			if w.Do(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
+			if w.Do(ctx, fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
 				break // the next check tries again
 			}
 		}
@@ -100,7 +100,7 @@ func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
 func electionEvents(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent {
 	var last *fsm.ClusterEvent
 	v.Journal(func(e *fsm.ClusterEvent) bool {
-		if e.What == fsm.JournalLeaderElected {
+		if e.What == fsmpb.JournalLeaderElected {
 			last = e
 		}
 		return last == nil
@@ -113,7 +113,7 @@ func electionEvents(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent
 	case isElectionOf(last, term):
 		return nil
 	}
-	return []*fsm.ClusterEvent{{What: fsm.JournalLeaderElected, Node: leader, Message: message}}
+	return []*fsm.ClusterEvent{{What: fsmpb.JournalLeaderElected, Node: leader, Message: message}}
 }
 
 // isElectionOf reports whether e records the election in the given term. It reads the message, because stored
@@ -135,9 +135,9 @@ func nodeEvents(v *fsm.View, members []raftstore.Member, mismatches map[string]i
 		if mismatches[m.ID] < steadyChecks {
 			continue
 		}
-		e := &fsm.ClusterEvent{What: fsm.JournalNodeHealthy, Node: m.ID}
+		e := &fsm.ClusterEvent{What: fsmpb.JournalNodeHealthy, Node: m.ID}
 		if !m.Healthy {
-			e.What, e.Message = fsm.JournalNodeUnhealthy, cmp.Or(m.Problem, "no response")
+			e.What, e.Message = fsmpb.JournalNodeUnhealthy, cmp.Or(m.Problem, "no response")
 		}
 		events = append(events, e)
 	}
@@ -156,7 +156,7 @@ func queueEvents(v *fsm.View, earlier int) (_ []*fsm.ClusterEvent, checks int) {
 	if checks%fullQueueChecks != steadyChecks {
 		return nil, checks
 	}
-	return []*fsm.ClusterEvent{{What: fsm.JournalQueueFull, Message: message}}, checks
+	return []*fsm.ClusterEvent{{What: fsmpb.JournalQueueFull, Message: message}}, checks
 }
 
 // recordedAsDown reports whether the journal's latest event about a node's health or start says that it is unhealthy.
@@ -165,8 +165,8 @@ func recordedAsDown(v *fsm.View, id string) (down bool) {
 		if e.Node != id {
 			return true
 		}
-		down = e.What == fsm.JournalNodeUnhealthy
-		return !down && e.What != fsm.JournalNodeHealthy && e.What != fsm.JournalNodeStarted
+		down = e.What == fsmpb.JournalNodeUnhealthy
+		return !down && e.What != fsmpb.JournalNodeHealthy && e.What != fsmpb.JournalNodeStarted
 	})
 	return down
 }

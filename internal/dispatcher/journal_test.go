@@ -44,7 +44,7 @@ func TestLeadersRecordOnlyEventsThatTheJournalLacks(t *testing.T) {
 				index++
 				stamp := fsm.Stamp{TimeMs: 1}
 				binary.BigEndian.PutUint64(stamp.RequestID[:], index)
-				entry, err := fsm.Encode(fsm.NumberRecordEvent, stamp, &fsmpb.RecordEvent{Event: e})
+				entry, err := fsm.Encode(fsmpb.NumberRecordEvent, stamp, &fsmpb.RecordEvent{Event: e})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -113,7 +113,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 		return false
 	})
 	w := &framework.Writer{Log: l.svc.log, Term: term, Clock: l.svc.cfg.Clock}
-	if err := w.Do(ctx, fsm.NumberSetPolicy, l.policy()); err != nil {
+	if err := w.Do(ctx, fsmpb.NumberSetPolicy, l.policy()); err != nil {
 		return fmt.Errorf("commit the policy: %w", err)
 	}
 	l.hold.Store(nil)
@@ -155,13 +155,14 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 func (l *Leader) trimFinishedDrivers(ctx context.Context, w *framework.Writer) {
 	limit := max(int(l.svc.cfg.Policy.RetainedDrivers), 1)
 	for ctx.Err() == nil && l.svc.state.View().Retained() > limit {
-		if _, err := w.Write(ctx, fsm.NumberSetPolicy, l.policy()); err != nil {
+		if _, err := w.Write(ctx, fsmpb.NumberSetPolicy, l.policy()); err != nil {
 			retry.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
 }
 
-// commitHistoryLimits commits the policy again after an upgrade, if the earlier command set has dropped its limits of the history.
+// commitHistoryLimits makes the configured limits on the history take effect after an upgrade. The state ignores them until
+// all members support commandset.HistorySince, so it then commits the policy again.
 func (l *Leader) commitHistoryLimits(ctx context.Context, w *framework.Writer) {
 	want, state := l.svc.cfg.Policy, l.svc.state
 	for state.Policy().HistoryDays != want.HistoryDays || state.Policy().HistoryMib != want.HistoryMib {
@@ -169,7 +170,7 @@ func (l *Leader) commitHistoryLimits(ctx context.Context, w *framework.Writer) {
 			return
 		}
 		if state.CommandSet() >= commandset.HistorySince {
-			_, _ = w.Write(ctx, fsm.NumberSetPolicy, l.policy()) // the loop repeats it
+			_, _ = w.Write(ctx, fsmpb.NumberSetPolicy, l.policy()) // the loop repeats it
 		}
 	}
 }
@@ -204,7 +205,7 @@ func (l *Leader) prepareFramework(ctx context.Context, w *framework.Writer) erro
 		{Event: fsm.FrameworkSubscribe, FrameworkId: id},
 		{Event: fsm.FrameworkDisconnect, FrameworkId: id, Message: "not subscribed yet"},
 	} {
-		if err := w.Do(ctx, fsm.NumberFrameworkEvent, e); err != nil {
+		if err := w.Do(ctx, fsmpb.NumberFrameworkEvent, e); err != nil {
 			return err
 		}
 	}
@@ -237,7 +238,7 @@ func (l *Leader) newBoard() *board.Board {
 	})
 }
 
-// Claims returns the claims that drivers and hosted applications share. Pass it to host.Config.Claims.
+// Claims returns the claims that drivers and hosted applications share. Pass it to apphost.Config.Claims.
 func (l *Leader) Claims() SharedClaims { return board.HandleOf(l.board) }
 
 // SharedClaims is an opaque reference to a leader's claims.

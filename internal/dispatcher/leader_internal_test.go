@@ -13,16 +13,15 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 func TestAFailureThatDoesNotFitIntoTheQueueIsSearchedFor(t *testing.T) {
@@ -32,16 +31,16 @@ func TestAFailureThatDoesNotFitIntoTheQueueIsSearchedFor(t *testing.T) {
 }
 
 func TestOnlyFailedBootstrapsSinceTheLastRealAttemptCount(t *testing.T) {
-	d := &fsm.Driver{Attempts: slices.Repeat([]*fsm.Attempt{{Dropped: true, StartedMs: 1, EndedMs: 2}}, failedlaunch.MaxRelaunches)}
+	d := &fsm.Driver{Attempts: slices.Repeat([]*fsm.Attempt{{Dropped: true, StartedMs: 1, EndedMs: 2}}, agenthealth.MaxRelaunches)}
 	assert.Equal(t, "after failed bootstraps", mayBootstrap(d), false)
 	d.Attempts = append(d.Attempts, &fsm.Attempt{StartedMs: 3, EndedMs: 4})
 	assert.Equal(t, "after an attempt that ran", mayBootstrap(d), true)
 }
 
 func TestTheEngineLearnsWhetherAnEndedTaskIsTheRecordedOne(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	r := record{svc: &Service{state: n.State}}
-	for state, want := range map[fsm.TaskState]bool{fsm.TaskFailed: true, fsm.TaskError: false} {
+	for state, want := range map[fsm.TaskState]bool{fsmpb.TaskFailed: true, fsmpb.TaskError: false} {
 		id := n.SubmitInState(fsm.DriverQueued)
 		n.Launch(id, state)
 		assert.Equal(t, fmt.Sprint("recorded after ", state), r.Task(id).Recorded, want)
@@ -52,7 +51,7 @@ func TestTheEngineLearnsWhetherAnEndedTaskIsTheRecordedOne(t *testing.T) {
 func TestADrainDoesNotHideHowATaskHasEnded(t *testing.T) {
 	r := record{svc: &Service{state: fsm.New()}}
 	for state, want := range map[fsm.TaskState]fsm.TaskState{
-		fsm.TaskKilled: fsm.TaskGoneByOperator, fsm.TaskKilling: fsm.TaskKilling, fsm.TaskFinished: fsm.TaskFinished,
+		fsmpb.TaskKilled: fsmpb.TaskGoneByOperator, fsmpb.TaskKilling: fsmpb.TaskKilling, fsmpb.TaskFinished: fsmpb.TaskFinished,
 	} {
 		st := &fsm.Status{TaskId: "d", State: int32(state), HasReason: true, Reason: int32(mesos.REASON_AGENT_DRAINING)}
 		r.StatusCommand([]*fsm.Status{st})
@@ -61,7 +60,7 @@ func TestADrainDoesNotHideHowATaskHasEnded(t *testing.T) {
 }
 
 func TestAnAgentThatIsLostTwiceIsJournaledOnce(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	d, _ := n.State.Driver(n.SubmitInState(fsm.DriverRunning))
 	s := NewService(Config{}, nil, n.State)
 	var lost lostAgents
@@ -87,10 +86,10 @@ func TestAnUnreconciledRunIsAwaitedUntilALimitIsSet(t *testing.T) {
 }
 
 func TestALeaderDoesNotSubscribeWithAFrameworkThatIsGoneOrRetired(t *testing.T) {
-	tornDown, retired := statefixture.New(), statefixture.New()
-	tornDown.Apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkTearDown, FrameworkId: "fw"})
-	retired.Apply(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
-	for want, n := range map[string]*statefixture.Node{"reset-framework": tornDown, "stays away from Mesos": retired} {
+	tornDown, retired := fake.NewState(), fake.NewState()
+	tornDown.Apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkTearDown, FrameworkId: "fw"})
+	retired.Apply(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+	for want, n := range map[string]*fake.StateNode{"reset-framework": tornDown, "stays away from Mesos": retired} {
 		s := NewService(Config{}, loneLog{&fake.Log{State: n.State}}, n.State)
 		assert.ErrorContains(t, (&Leader{svc: s}).prepareFramework(t.Context(), nil), want)
 		c, err := s.Cluster(t.Context())
@@ -100,8 +99,8 @@ func TestALeaderDoesNotSubscribeWithAFrameworkThatIsGoneOrRetired(t *testing.T) 
 }
 
 func TestASubmissionIsRefusedWhileTheOwnerIsInDoubt(t *testing.T) {
-	n := statefixture.New()
-	n.Apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
 		Event: fsm.FrameworkDisconnect, FrameworkId: "fw", Message: frameworkid.OwnerCheckMessage,
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -116,32 +115,32 @@ func TestAMissingFileIsNotReadAgain(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		reads := 0
-		read := func(context.Context, sandbox.File, int64) ([]byte, int64, error) {
+		read := func(context.Context, mesosapi.TaskFile, int64) ([]byte, int64, error) {
 			reads++
-			return nil, 0, sandbox.ErrNotFound
+			return nil, 0, mesosapi.ErrNotFound
 		}
-		_, err := NewService(Config{ReadFile: read}, nil, fsm.New()).readTail(ctx, sandbox.File{})
-		assert.ErrorIs(t, "the error", err, sandbox.ErrNotFound)
+		_, err := NewService(Config{ReadFile: read}, nil, fsm.New()).readTail(ctx, mesosapi.TaskFile{})
+		assert.ErrorIs(t, "the error", err, mesosapi.ErrNotFound)
 		assert.Equal(t, "reads", reads, 1)
 	})
 }
 
 func TestAStoppedApplicationWaitsForNoExecutor(t *testing.T) {
-	n := statefixture.New()
-	n.Apply(fsm.NumberHostApp, &fsmpb.HostApp{
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{AppId: "app", Spec: []byte("{}"), FrameworkId: "fw-d-0001"}, FailoverTimeoutMs: 60_000,
 	})
 	attempt := &fsm.Attempt{FrameworkID: "fw-d"}
 	assert.Equal(t, "while it runs", appWithoutExecutor(n.State.View(), attempt), "app")
-	n.Apply(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "app"})
+	n.Apply(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "app"})
 	assert.Equal(t, "once it has stopped", appWithoutExecutor(n.State.View(), attempt), "")
 }
 
 func TestADriverWaitsForAFileThatIsOffline(t *testing.T) {
-	n, sum := statefixture.New(), strings.Repeat("a", 64)
-	n.Apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
+	n, sum := fake.NewState(), strings.Repeat("a", 64)
+	n.Apply(fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
 	f, _ := n.State.View().File(sum, "")
-	n.Apply(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: sum, UsedMs: f.UsedMs, Offline: true}}})
+	n.Apply(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: sum, UsedMs: f.UsedMs, Offline: true}}})
 	p, err := new(Leader).explainWait(&fsm.Driver{Files: []string{sum}}, &explainer{view: n.State.View()})
 	assert.NoError(t, err)
 	assert.Contains(t, p.Reason, "no reachable node has its uploaded file")
@@ -152,11 +151,11 @@ func TestAnIdleLeaderTrimsTheHistoryUntilNoExcessIsLeft(t *testing.T) {
 		log, policy := &fake.Log{State: fsm.New()}, fsm.DefaultPolicy()
 		w := &framework.Writer{Log: log, Term: 1, Clock: time.Now}
 		policy.RetainedDrivers = 10_000
-		assert.NoError(t, w.Do(t.Context(), fsm.NumberSetPolicy, policy))
-		assert.NoError(t, w.Do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+		assert.NoError(t, w.Do(t.Context(), fsmpb.NumberSetPolicy, policy))
+		assert.NoError(t, w.Do(t.Context(), fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
 		for range 2002 { // one more than an entry can trim
-			id := assert.Must(w.Write(t.Context(), fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})).DriverId
-			assert.NoError(t, w.Do(t.Context(), fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id}))
+			id := assert.Must(w.Write(t.Context(), fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})).DriverId
+			assert.NoError(t, w.Do(t.Context(), fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id}))
 		}
 		policy.RetainedDrivers = 1
 		log.BeforeNext(func() error { return errors.New("the disk is full") })
@@ -170,9 +169,9 @@ func TestAnIdleLeaderTrimsTheHistoryUntilNoExcessIsLeft(t *testing.T) {
 func TestADriverThatNoLongerFitsItsOffersStaysQueued(t *testing.T) {
 	log := &fake.Log{State: fsm.New()}
 	w := &framework.Writer{Log: log, Term: 1, Clock: time.Now}
-	assert.NoError(t, w.Do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+	assert.NoError(t, w.Do(t.Context(), fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
 	spec := assert.Must(EncodeSpec(&launch.Description{Command: "true", Cores: 1, MemoryMiB: 100}))
-	id := assert.Must(w.Write(t.Context(), fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Spec: spec})).DriverId
+	id := assert.Must(w.Write(t.Context(), fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Spec: spec})).DriverId
 	d, _ := log.State.Driver(id)
 	p := &driverPolicy{leader: assert.Must(NewLeader(NewService(Config{}, loneLog{log}, log.State))), session: new(framework.Session)}
 	accept := planner.Accept{Drivers: []*fsm.Driver{d}}
@@ -205,9 +204,9 @@ func TestTheLimitsOfTheHistoryTakeEffectAfterAnUpgradeWithoutAnElection(t *testi
 		log, policy := &fake.Log{State: fsm.New()}, fsm.DefaultPolicy()
 		w := &framework.Writer{Log: log, Term: 1, Clock: time.Now}
 		policy.HistoryDays = 90
-		assert.NoError(t, w.Do(t.Context(), fsm.NumberSetPolicy, policy))
+		assert.NoError(t, w.Do(t.Context(), fsmpb.NumberSetPolicy, policy))
 		log.Clocked.Store(true) // from now on, entries have the current command set
-		assert.NoError(t, w.Do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+		assert.NoError(t, w.Do(t.Context(), fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
 		assert.Equal(t, "the days at first", log.State.Policy().HistoryDays, 0)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -260,7 +260,7 @@ func TestADriverIsLaunchedAfterACommitWithUnknownOutcome(t *testing.T) {
 				next.Stream <- scheduler.EventUpdate{Status: mesos.TaskStatus{TaskID: mesos.TaskID{Value: id}, State: new(mesos.TASK_GONE), Reason: new(mesos.REASON_RECONCILIATION)}}
 			}
 			offers(next, "p")
-			wait.Until(t, "its launch", func() bool {
+			testutil.WaitUntil(t, "its launch", func() bool {
 				if _, revived := next.Next("REVIVE"); revived { // a driver has fallen due later
 					offers(next, "again")
 				}
@@ -505,7 +505,7 @@ func TestARejectedDriverKeepsItsSecretsAndReturnsItsOffer(t *testing.T) {
 	})
 	assert.NoError(t, err)
 	onStage(t, configured(t, nil), func(t *testing.T, s *stage, m *fake.Mesos) {
-		id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "bad-", Cores: 1, MemMib: 100, Spec: spec}).DriverId
+		id := s.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "bad-", Cores: 1, MemMib: 100, Spec: spec}).DriverId
 		s.submit(props{"spark.driver.cores": "100"})
 		s.quiet(m, "DECLINE")
 		offers(m, "o")
@@ -534,7 +534,7 @@ func TestTwoDriversDoNotGetTheSamePartOfAnOffer(t *testing.T) {
 func TestARetiredLeaderLeavesMesosAndStaysAway(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.members("n1")
-		s.apply(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+		s.apply(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 		time.Sleep(time.Second)
 		st := s.leader.Status()
 		assert.Equal(t, "the retired leader is leading", st.Leading, false)

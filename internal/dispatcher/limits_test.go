@@ -12,7 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
@@ -57,14 +59,15 @@ func TestARepeatedChangeOfAQuotaDoesNotUndoALaterOne(t *testing.T) {
 func (s *stage) schedule(name, cron string) {
 	s.t.Helper()
 	sub := launch.Submission{AppResource: "http://h/app.jar", Properties: map[string]string{"spark.app.name": "d", "spark.mesos.dispatcher.command": "true"}}
-	if _, err := s.svc.SetSchedule(s.t.Context(), name, dispatcher.ScheduleTimes{Cron: cron, Overlap: fsm.OverlapAllow}, sub, 0, dispatcher.Request{}); err != nil {
+	if _, err := s.svc.SetSchedule(s.t.Context(), name, dispatcher.ScheduleTimes{Cron: cron, Overlap: schedule.OverlapAllow}, sub, 0,
+		dispatcher.Request{}); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
 // The state accepts no times after the year 9999. A leader whose clock is there asks once a minute.
 func TestARefusedScheduledRunIsNotRetriedAtOnce(t *testing.T) {
-	end := time.UnixMilli(fsm.MaxTimeMs)
+	end := time.UnixMilli(fsmpb.MaxTimeMs)
 	onStage(t, func(c *dispatcher.Config) { c.Clock = func() time.Time { return end } }, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		var tries atomic.Int32
 		s.log.Intercept(func(context.Context) error {

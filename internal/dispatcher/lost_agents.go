@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // lostAgents collects the agents that Mesos reports as lost in one step of the engine's session, so that one pass over
@@ -41,7 +42,7 @@ func (l *lostAgents) flush(s *Service) {
 	})
 	for _, id := range l.ids {
 		if busy[id] {
-			s.Record(&fsm.ClusterEvent{What: fsm.JournalAgentLost, Subject: l.names[id]})
+			s.Record(&fsm.ClusterEvent{What: fsmpb.JournalAgentLost, Subject: l.names[id]})
 		}
 	}
 	*l = lostAgents{}

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 )
 
 // maxInternedBytes is the size at which needCache.bySpec and needCache.byShape are emptied.
@@ -100,7 +100,7 @@ func (c *needCache) intern(d *fsm.Driver) (*driverplan.Need, error) {
 // program, arguments and environment, which often differ between runs of a job. It returns nil if the spec is
 // malformed.
 func appendNeedKey(key, spec []byte) []byte {
-	return specwire.AppendSettings(key, spec, sparkconf.AppName.Name)
+	return specpb.AppendSettings(key, spec, sparkconf.AppName.Name)
 }
 
 // forget drops the entry of a driver that has ended.

@@ -20,21 +20,22 @@ func (s *Service) Pause(ctx context.Context, user string) error {
 	if err := s.requireCommandSet(ctx, commandset.ClusterPauseSince, "pausing the cluster"); err != nil {
 		return err
 	}
-	return s.writeUnkeyed(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalClusterPaused, User: user}})
+	return s.writeUnkeyed(ctx, fsmpb.NumberRecordEvent,
+		&fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalClusterPaused, User: user}})
 }
 
 // Resume ends the pause with this id. It fails if the cluster has another pause, and does nothing if it has none.
 func (s *Service) Resume(ctx context.Context, id, user string) error {
 	v, err := s.View(ctx, Linearizable)
 	if err == nil && id != "" && v.Pause().GetId() == id {
-		event := &fsm.ClusterEvent{What: fsm.JournalClusterResumed, Subject: id, User: user}
-		if err = s.writeUnkeyed(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: event}); err != nil {
+		event := &fsm.ClusterEvent{What: fsmpb.JournalClusterResumed, Subject: id, User: user}
+		if err = s.writeUnkeyed(ctx, fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: event}); err != nil {
 			return err
 		}
 		v, err = s.View(ctx, Linearizable) // the command's result says nothing about an Early pause
 	}
 	if err == nil && v.Pause() != nil {
-		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fsm.PausedAgainReason}
+		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fsmpb.PausedAgainReason}
 	}
 	return err
 }
@@ -70,10 +71,11 @@ func (s *Service) ResumePlan(ctx context.Context) (plan api.ResumePlan, _ error)
 
 // isResume reports whether c may be the end of a pause.
 func isResume(c *fsm.Change) bool {
-	return c.Kind == fsm.ChangeJournal && c.Event == fsm.JournalClusterResumed
+	return c.Kind == fsm.ChangeJournal && c.Event == fsmpb.JournalClusterResumed
 }
 
-// spare implements framework.Config.Spare. A task of a driver that somebody has killed is not in doubt.
+// spare implements framework.Config.Spare. While the cluster is paused, it spares every unknown task, unless somebody has
+// killed its driver.
 func (l *Leader) spare(task string) bool {
 	v := l.svc.state.View()
 	d, found := v.Driver(fsm.DriverOfTask(task))

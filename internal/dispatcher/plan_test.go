@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -113,8 +113,8 @@ func TestAnOfferRescindedDuringAPlanIsNotUsed(t *testing.T) {
 				t.Error("a rescinded offer was used")
 			}
 		}
-		wait.Until(s.t, "the drivers of that offer to wait", func() bool { return s.state.Counts().Waiting == 100 })
-		wait.Until(s.t, "REVIVE", func() bool { return len(m.Calls("REVIVE")) > revived })
+		testutil.WaitUntil(s.t, "the drivers of that offer to wait", func() bool { return s.state.Counts().Waiting == 100 })
+		testutil.WaitUntil(s.t, "REVIVE", func() bool { return len(m.Calls("REVIVE")) > revived })
 		m.Offer(offer("again", "agent7", scalars(10, 1e6)...))
 		if c := s.want(m, "ACCEPT"); len(c.IDs) != 100 {
 			t.Errorf("launched %d tasks, want 100", len(c.IDs))
@@ -131,7 +131,7 @@ func TestALostSubscriptionAbandonsTheRestOfThePlan(t *testing.T) {
 			m.Stream <- scheduler.EventDisconnected{Err: fmt.Errorf("gone")}
 		})
 		m.Stream <- rooms(9, 100)
-		wait.Until(s.t, "the framework to be disconnected", func() bool { return s.state.Framework().State == fsm.FrameworkDisconnected })
+		testutil.WaitUntil(s.t, "the framework to be disconnected", func() bool { return s.state.Framework().State == fsm.FrameworkDisconnected })
 		m.Subscribe()
 		s.want(m, "RECONCILE")
 		if c := s.state.Counts(); c.Active != 200 || c.Waiting != 700 { // one log entry
@@ -142,7 +142,7 @@ func TestALostSubscriptionAbandonsTheRestOfThePlan(t *testing.T) {
 			again.Offers[i].ID.Value += "-again" // Mesos never reuses an id
 		}
 		m.Stream <- again
-		wait.Until(s.t, "all to be launched", func() bool { return s.state.Counts().Waiting == 0 })
+		testutil.WaitUntil(s.t, "all to be launched", func() bool { return s.state.Counts().Waiting == 0 })
 	})
 }
 

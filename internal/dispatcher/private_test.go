@@ -17,7 +17,7 @@ func serviceWithTaskUser(t *testing.T) *Service {
 	log.Clocked.Store(true)
 	log.Version.Store(fsm.CommandVersion)
 	q := &fsm.Quota{Queue: "urgent", AllowedUsers: []string{"ann"}, TaskUser: "spark-urgent"}
-	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q}))
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q}))
 	return s
 }
 

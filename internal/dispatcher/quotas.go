@@ -34,7 +34,7 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 	}
 	// The change is part of the request ID, so a different change with the same key is a different request.
 	encoded, _ := json.Marshal(c)
-	return s.writeKeyed(ctx, fsm.NumberSetQuota, "set quota "+string(encoded), req, cmd)
+	return s.writeKeyed(ctx, fsmpb.NumberSetQuota, "set quota "+string(encoded), req, cmd)
 }
 
 // PreviewQuota returns the state as it would be after SetQuota, or the error that SetQuota would return.

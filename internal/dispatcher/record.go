@@ -5,7 +5,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
@@ -23,21 +23,21 @@ func (r record) Framework() fsm.Framework { return r.svc.state.Framework() }
 func (r record) Unused() bool { return r.svc.hasUnusedFramework() }
 
 // EventCommand returns the command that records an event of the framework.
-func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
-	return fsm.NumberFrameworkEvent, e
+func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsmpb.Number, proto.Message) {
+	return fsmpb.NumberFrameworkEvent, e
 }
 
 // StatusCommand returns the command that records statuses. It first rewrites, in place, the statuses that would blame a
 // driver for a failure of its agent or of the nodes, and redacts their messages. The leader does this rather than the
 // state machine, because it takes the driver's description and this node's configuration.
-func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
+func (r record) StatusCommand(all []*fsm.Status) (fsmpb.Number, proto.Message) {
 	repeatFailedLaunches(all)
 	r.svc.deferReconciledFailures(all)
 	for _, st := range all {
-		killedOrGone := st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator)
+		killedOrGone := st.State == int32(fsmpb.TaskKilled) || st.State == int32(fsmpb.TaskGoneByOperator)
 		drained := hasReason(st, mesos.REASON_AGENT_DRAINING) && killedOrGone
 		if drained { // nobody has killed the driver: it is lost with the agent
-			st.State = int32(fsm.TaskGoneByOperator)
+			st.State = int32(fsmpb.TaskGoneByOperator)
 		}
 		d, found := r.svc.state.Driver(fsm.DriverOfTask(st.TaskId))
 		if !found {
@@ -52,13 +52,13 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 			st.HasReason, st.Reason = a.Last.HasReason, a.Last.Reason
 		case a.StartedMs == 0 && (drained || mayRelaunch(d, st)):
 			// The driver has not started. A dropped launch returns to the queue without counting as a failure.
-			st.State = int32(fsm.TaskDropped)
+			st.State = int32(fsmpb.TaskDropped)
 		}
-		if st.State != int32(fsm.TaskFinished) { // Mesos may quote a URI, an image or a volume that contains a secret
+		if st.State != int32(fsmpb.TaskFinished) { // Mesos may quote a URI, an image or a volume that contains a secret
 			st.Message = r.svc.redact(d.Spec, st.Message)
 		}
 	}
-	return fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
+	return fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
 }
 
 // repeatFailedLaunches replaces a status of the master that follows the agent's report of a failed launch in the same
@@ -78,7 +78,7 @@ func repeatFailedLaunches(all []*fsm.Status) {
 // mayRelaunch reports whether st is a failed launch after which a driver that has not been seen to start returns to the
 // queue.
 func mayRelaunch(d *fsm.Driver, st *fsm.Status) bool {
-	return taskfault.LaunchFailed(st, false /* started */) && len(failedlaunch.Series(d)) < failedlaunch.MaxRelaunches
+	return taskfault.LaunchFailed(st, false /* started */) && len(agenthealth.FailedLaunches(d)) < agenthealth.MaxRelaunches
 }
 
 // hasReason reports whether Mesos has given this reason for st.
@@ -95,7 +95,7 @@ func (r record) Task(id string) framework.Task {
 		}
 		// If Mesos has rejected the launch, a live task with this id is not the one that the record describes.
 		_, a := d.Attempt(id)
-		return framework.Task{ID: id, Recorded: a != nil && fsm.TaskState(a.Last.GetState()) != fsm.TaskError}
+		return framework.Task{ID: id, Recorded: a != nil && fsm.TaskState(a.Last.GetState()) != fsmpb.TaskError}
 	}
 	return framework.Task{ID: id}
 }
@@ -126,7 +126,7 @@ func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
 // taskOf returns the task of a driver's current attempt, or false if the driver is not active.
 //
 // This is where the driver state KILLING becomes framework.TaskKilling, the engine's word for a task that it must send
-// KILL for. It is unrelated to fsm.TaskKilling, which is Mesos' TASK_KILLING. The whole trail of a kill, from
+// KILL for. It is unrelated to fsmpb.TaskKilling, which is Mesos' TASK_KILLING. The whole trail of a kill, from
 // Service.Kill to the final status, is described beside the table driverLifecycle in fsm/driver_lifecycle.go.
 func taskOf(d *fsm.Driver) (framework.Task, bool) {
 	a := d.Current()

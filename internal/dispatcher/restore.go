@@ -16,8 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // This file has what a leader does after a backup has been restored; settleRestoredRuns does the same for schedules.
@@ -50,8 +50,8 @@ func identityLabels(frameworkID string, l *fsmpb.Launch) []mesos.Label {
 // launchOf is the inverse of identityLabels: it rebuilds the intent of a running task. A submission can set the label
 // too, but cannot name another driver's framework with it, because the resulting framework id always contains the
 // task's own id.
-func launchOf(frameworkID string, t operator.Task) *fsmpb.Launch {
-	l := &fsmpb.Launch{TaskId: t.ID, AgentHost: fsm.Clip(t.Host, maxHostBytes)}
+func launchOf(frameworkID string, t mesosapi.Task) *fsmpb.Launch {
+	l := &fsmpb.Launch{TaskId: t.ID, AgentHost: fsmpb.Clip(t.Host, maxHostBytes)}
 	if m := identityValue.FindStringSubmatch(t.Labels[identityKey]); m != nil && m[0] != "" {
 		l.SecretHash, _ = hex.DecodeString(m[1]) // the pattern has checked it
 		l.FrameworkId = frameworkID + "-" + t.ID + m[2]
@@ -110,7 +110,7 @@ func (l *Leader) confirmTasks(ctx context.Context, w *framework.Writer, unconfir
 		return err
 	}
 	for batch := range slices.Chunk(launches, maxLaunchesPerEntry) {
-		if err := w.Do(ctx, fsm.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: batch}); err != nil {
+		if err := w.Do(ctx, fsmpb.NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: batch}); err != nil {
 			return err
 		}
 	}
@@ -150,7 +150,7 @@ func (l *Leader) endOwnerCheckIfUnreachable(ctx context.Context, w *framework.Wr
 	for retry.Sleep(ctx, 100*time.Millisecond) && frameworkid.IsCheckingOwner(l.svc.state.Framework().Message) {
 		if err := m.Status().Err; err != nil {
 			event := &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: err.Error()}
-			_ = w.Do(ctx, fsm.NumberFrameworkEvent, event) // the loop tries again
+			_ = w.Do(ctx, fsmpb.NumberFrameworkEvent, event) // the loop tries again
 		}
 	}
 }

@@ -9,11 +9,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // restored ends a stage, and returns a new one that leads with a backup of its state.
@@ -113,8 +113,8 @@ func TestARecoveredScheduleEndsTheRunsThatMesosDoesNotHave(t *testing.T) {
 		assert.NoError(t, err)
 		adopted, err := s.svc.RunSchedule(t.Context(), "other", dispatcher.Request{})
 		assert.NoError(t, err)
-		schedule := s.everyMinute()
-		first := schedule().Runs[0]
+		stored := s.everyMinute()
+		first := stored().Runs[0]
 		s.depose()
 		s.state.Recover(time.Now())
 		s = newStageOn(t, s.log, declaringETL)
@@ -126,12 +126,12 @@ func TestARecoveredScheduleEndsTheRunsThatMesosDoesNotHave(t *testing.T) {
 		m.Update(adopted, "agent", mesos.TASK_RUNNING)
 		reportAll(m)
 		time.Sleep(5 * time.Second)
-		if got := schedule(); len(got.Runs) != 2 {
+		if got := stored(); len(got.Runs) != 2 {
 			t.Fatalf("got the runs %q, want another one for the time after the recovery", got.Runs)
 		}
 		d := s.in(first, fsm.DriverKilled)
 		assert.Equal(t, "the old run is uncertain", d.Run.Uncertain, true)
-		assert.Equal(t, "the old run's reason", d.Reason, scheduleoutcome.UncertainReason)
+		assert.Equal(t, "the old run's reason", d.Reason, schedule.UncertainReason)
 		s.in(adopted, fsm.DriverRunning)
 	})
 }
@@ -143,7 +143,7 @@ func TestALaunchIsConfirmedAfterARecovery(t *testing.T) {
 		before.depose()
 		before.state.Recover(time.Now())
 		s := newStageOn(t, before.log, func(c *dispatcher.Config) {
-			c.LiveTasks = func(context.Context, string) ([]operator.Task, error) { return []operator.Task{{ID: id}}, nil }
+			c.LiveTasks = func(context.Context, string) ([]mesosapi.Task, error) { return []mesosapi.Task{{ID: id}}, nil }
 		})
 		m = s.subscribed()
 		m.Update(id, "agent", mesos.TASK_RUNNING)

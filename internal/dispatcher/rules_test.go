@@ -22,13 +22,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // apply writes a command to the log, bypassing the service.
-func (s *stage) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
+func (s *stage) apply(n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	s.t.Helper()
 	var id fsm.RequestID
 	copy(id[:], fmt.Sprintf("test%012d", s.log.Entries()+1))
@@ -40,7 +39,7 @@ func (s *stage) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	r, err := fsm.DecodeResult(out)
+	r, err := fsmpb.DecodeResult(out)
 	if err == nil {
 		err = fsm.ResultError(r)
 	}
@@ -95,7 +94,8 @@ func TestADriverWhoseTaskCannotBeBuiltFailsWithoutAffectingOthers(t *testing.T) 
 		"its task cannot be made":          {badLabels, "label"},
 	} {
 		t.Run(name, staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
-			bad := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "bad-", Cores: 1, MemMib: 100, Supervise: true, Spec: c.spec}).DriverId
+			bad := s.apply(fsmpb.NumberSubmitDriver,
+				&fsmpb.SubmitDriver{IdPrefix: "bad-", Cores: 1, MemMib: 100, Supervise: true, Spec: c.spec}).DriverId
 			good := s.submit(map[string]string{"spark.driver.cores": "3"})
 			offers(m, "o") // four cpus
 			if a := s.want(m, "ACCEPT"); !cmp.Equal(a.IDs, []string{good}) || !cmp.Equal(a.Offers, []string{"o"}) {
@@ -120,11 +120,11 @@ func (s *stage) launched(n int) (tasks []string) {
 	s.t.Helper()
 	body := &fsmpb.LaunchDrivers{}
 	for range n {
-		id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Cores: 1, MemMib: 100}).DriverId
+		id := s.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Cores: 1, MemMib: 100}).DriverId
 		body.Launches = append(body.Launches, &fsmpb.Launch{DriverId: id, TaskId: id, AgentId: "agent"})
 		tasks = append(tasks, id)
 	}
-	for _, l := range s.apply(fsm.NumberLaunchDrivers, body).Launches {
+	for _, l := range s.apply(fsmpb.NumberLaunchDrivers, body).Launches {
 		if fsm.Code(l.Code).Refused() {
 			s.t.Fatalf("a launch was refused: %s", l.Message)
 		}
@@ -215,7 +215,7 @@ func TestSparksThreeGaugesCountDrivers(t *testing.T) {
 		s.in(id, fsm.DriverRetrying)
 		gauges := func(want map[string]float64) {
 			t.Helper()
-			wait.Until(s.t, fmt.Sprint(want), func() bool {
+			testutil.WaitUntil(s.t, fmt.Sprint(want), func() bool {
 				families, err := reg.Gather()
 				assert.NoError(t, err)
 				equal := 0
@@ -251,7 +251,7 @@ func TestDriversLearnTheAddressesOfAllMembers(t *testing.T) {
 			if id == "silent" {
 				n.RestUrl = ""
 			}
-			s.apply(fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
+			s.apply(fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
 		}
 		s.log.SetMembers("n0", "n1", "silent", "new")
 		_, err := s.svc.Submit(t.Context(), launch.Submission{AppResource: "http://h/app.jar", MainClass: "Main", Properties: props{"spark.app.name": "d"}}, dispatcher.Request{})
@@ -277,7 +277,7 @@ func TestKeysReachThePolicyAndTheLeader(t *testing.T) {
 	assert.NoError(t, err)
 	want := &fsm.Policy{
 		MaxDrivers: 7, RetainedDrivers: 8, RetryWaitMaxS: 9, MaxDriversCountsLaunched: true, MaxRetries: 3,
-		BackoffResetMs: 600_000, RetryOn: 1<<fsm.TaskFailed | 1<<fsm.TaskLost | 1<<fsm.TaskGone, WaitForUnreachable: true, DedupWindow: 11,
+		BackoffResetMs: 600_000, RetryOn: 1<<fsmpb.TaskFailed | 1<<fsmpb.TaskLost | 1<<fsmpb.TaskGone, WaitForUnreachable: true, DedupWindow: 11,
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, func(d *dispatcher.Config) { d.Policy = c.Policy }) // fails the test if Apply refuses the policy
@@ -359,7 +359,7 @@ func TestKillingTheOnlyQueuedDriverSuppressesOffersAgain(t *testing.T) {
 // For a status without a reason, Spark prints the first one in the enum.
 func TestEachStatusIsLoggedWithTheReasonThatMesosGave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		s := newStage(t, func(c *dispatcher.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 		m := s.subscribed()
 		id := s.launch(m, nil)
@@ -370,26 +370,26 @@ func TestEachStatusIsLoggedWithTheReasonThatMesosGave(t *testing.T) {
 			"msg=status part=leader task=" + id + ` state=TASK_RUNNING reason="" message="" outcome=`,
 			"msg=status part=leader task=" + id + ` state=TASK_FAILED reason=REASON_CONTAINER_LIMITATION_MEMORY message="too much" outcome=`,
 		} {
-			wait.Until(s.t, want, func() bool { return strings.Contains(log.String(), want) })
+			testutil.WaitUntil(s.t, want, func() bool { return strings.Contains(log.String(), want) })
 		}
 	})
 }
 
 func TestAnEndedSubscriptionIsReportedAndRetried(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
-		wait.Until(s.t, "subscribed", func() bool { return s.leader.Status().Subscribed })
+		testutil.WaitUntil(s.t, "subscribed", func() bool { return s.leader.Status().Subscribed })
 		m.End <- fmt.Errorf("framework is not authorized: %w", errBroken)
-		wait.Until(s.t, "a status that says why", func() bool {
+		testutil.WaitUntil(s.t, "a status that says why", func() bool {
 			st := s.leader.Status()
 			return !st.Subscribed && st.Err != nil && strings.Contains(st.Err.Error(), "not authorized")
 		})
 		s.subscribed()
-		wait.Until(s.t, "subscribed", func() bool { st := s.leader.Status(); return st.Subscribed && st.Err == nil })
+		testutil.WaitUntil(s.t, "subscribed", func() bool { st := s.leader.Status(); return st.Subscribed && st.Err == nil })
 	})
 }
 
 func TestTheLogSuspectsARestartedDispatcherWhenTheFrameworkIsTaken(t *testing.T) {
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	onStage(t, func(c *dispatcher.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, func(t *testing.T, s *stage, m *fake.Mesos) {
 		m.End <- errBroken // another cause, which must not count
 		// The leader takes the framework back at once at first, and later only after a pause.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
 )
 
 // This file finds the days that a change of a schedule's times would leave without a run, for a warning.
@@ -37,8 +36,8 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(oldTimes.Zone())) == period }
 	// The period of the dropped time has a run if another of its times has been handled, is due, or has an outcome.
 	hasRun := inPeriod(old.HandledMs) || (old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs)) ||
-		slices.ContainsFunc(scheduleoutcome.Decode(old.Outcomes).Times, func(t scheduleoutcome.Time) bool {
-			return !scheduleoutcome.IsExtraRun(t.Ms) && inPeriod(t.Ms)
+		slices.ContainsFunc(schedule.DecodeRecord(old.Outcomes).Times, func(t schedule.Time) bool {
+			return !schedule.IsExtraRun(t.Ms) && inPeriod(t.Ms)
 		})
 	if hasRun || periodOf(passed) < period || periodOf(coming) <= period {
 		return "", ""

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 )
 
 // scheduleMetrics is the prometheus.Collector for the metrics that have a series per schedule. The values are read from
@@ -41,7 +41,7 @@ type scheduleFamily struct {
 // scrape need not read one that it has seen before.
 type scheduleSeries struct {
 	*fsm.Schedule
-	failing  bool          // the result of schedulequery.Failing, which also depends on the schedule's runs
+	failing  bool          // the result of query.ScheduleFailing, which also depends on the schedule's runs
 	settled  bool          // failing cannot change without a new record, which saves looking up the runs
 	byFamily []*dto.Metric // by index in scheduleMetrics.families; nil if the series is omitted
 }
@@ -80,14 +80,14 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 		gauge, maxSchedulesWithZeros,
 		func(s *scheduleSeries) float64 { return oneIf(s.failing) })
 	add("backfill_failed_times", "Scheduled times whose backfill run failed and has not been repeated.", gauge, maxSchedulesWithZeros,
-		func(s *scheduleSeries) float64 { return float64(len(schedulequery.FailedInBackfill(s.Schedule))) })
+		func(s *scheduleSeries) float64 { return float64(len(query.FailedInBackfill(s.Schedule))) })
 	add("uncertain_times", "Scheduled times that may or may not have run, because a restore or a recovery lost recent history.",
 		gauge, maxSchedulesWithZeros,
-		func(s *scheduleSeries) float64 { return float64(len(schedulequery.Uncertain(s.Schedule))) })
+		func(s *scheduleSeries) float64 { return float64(len(query.UncertainTimes(s.Schedule))) })
 	add("backlog_times", "Regular times that are due, and wait for earlier runs or for room in the queue.", gauge, maxSchedulesWithZeros,
-		func(s *scheduleSeries) float64 { return float64(schedulequery.Backlog(s.Schedule)) })
+		func(s *scheduleSeries) float64 { return float64(query.ScheduleBacklog(s.Schedule)) })
 	add("owner_revoked", "1 if the schedule keeps running although its owner's last token was revoked.", gauge, maxSchedulesWithZeros,
-		func(s *scheduleSeries) float64 { return oneIf(schedulequery.Orphaned(s.Schedule)) })
+		func(s *scheduleSeries) float64 { return oneIf(query.ScheduleOrphaned(s.Schedule)) })
 	return m
 }
 
@@ -161,14 +161,14 @@ func (m *scheduleMetrics) update(v *fsm.View) {
 
 // isCurrent reports whether these series are right for the schedule s.
 func (old *scheduleSeries) isCurrent(v *fsm.View, s *fsm.Schedule) bool {
-	return old.Schedule == s && (old.settled || old.failing == schedulequery.Failing(v, s))
+	return old.Schedule == s && (old.settled || old.failing == query.ScheduleFailing(v, s))
 }
 
 // newSeries builds the series of s, which is one of total schedules. They share their labels, because much of the time
 // for encoding them goes to fetching them from memory.
 func (m *scheduleMetrics) newSeries(v *fsm.View, s *fsm.Schedule, total int) scheduleSeries {
 	out := scheduleSeries{
-		Schedule: s, failing: schedulequery.Failing(v, s), settled: len(s.Runs) == 0 || schedulequery.Succeeded(v, s),
+		Schedule: s, failing: query.ScheduleFailing(v, s), settled: len(s.Runs) == 0 || query.ScheduleSucceeded(v, s),
 		byFamily: make([]*dto.Metric, len(m.families)),
 	}
 	labels := []*dto.LabelPair{

@@ -49,7 +49,7 @@ type span struct {
 	paused      bool // at its end
 }
 
-func (h *history) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
+func (h *history) apply(n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	h.index++
 	stamp := fsm.Stamp{TimeMs: h.now.Add(h.skew()).UnixMilli()}
 	binary.BigEndian.PutUint64(stamp.RequestID[:], h.index)
@@ -58,7 +58,7 @@ func (h *history) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 		h.t.Fatal(err)
 	}
 	next := h.state.Feed().Next()
-	r, err := fsm.DecodeResult(h.state.Apply(h.index, fsm.StampClock(data, h.now.UnixMilli(), fsm.CommandVersion)))
+	r, err := fsmpb.DecodeResult(h.state.Apply(h.index, fsm.StampClock(data, h.now.UnixMilli(), fsm.CommandVersion)))
 	if err != nil || fsm.Code(r.Code).Refused() {
 		h.t.Fatalf("applying %v = %v, %v, want it accepted", body, r, err)
 	}
@@ -67,7 +67,8 @@ func (h *history) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 		if c.Driver == nil {
 			continue
 		}
-		if h.witness(c.Driver); c.From == "" && c.Driver.Run.Kind == fsm.RunRegular {
+		h.witness(c.Driver)
+		if c.From == "" && c.Driver.Run.Kind == fsmpb.RunRegular {
 			h.ran[c.Driver.Run.TimeMs]++
 		}
 	}
@@ -103,7 +104,7 @@ func (h *history) lead() {
 		for _, ms := range step.UncertainMs {
 			h.unsure[ms] = true
 		}
-		h.apply(fsm.NumberAdvanceSchedule, step)
+		h.apply(fsmpb.NumberAdvanceSchedule, step)
 	}
 }
 
@@ -149,7 +150,8 @@ func (h *history) edit() {
 	}
 	h.log = append(h.log, fmt.Sprint(h.now.UnixMilli(), " ", c))
 	h.edited = true
-	if h.apply(fsm.NumberSetSchedule, c); !h.schedule().Paused {
+	h.apply(fsmpb.NumberSetSchedule, c)
+	if !h.schedule().Paused {
 		h.begin()
 	}
 }
@@ -157,7 +159,8 @@ func (h *history) edit() {
 func (h *history) pauseOrResume() {
 	c := &fsmpb.PauseSchedule{Name: "s", Paused: !h.schedule().Paused, AtMs: h.now.Add(h.skew()).UnixMilli()}
 	h.log = append(h.log, fmt.Sprint(h.now.UnixMilli(), " ", c))
-	if h.apply(fsm.NumberPauseSchedule, c); c.Paused {
+	h.apply(fsmpb.NumberPauseSchedule, c)
+	if c.Paused {
 		h.end(true)
 		h.edited = false
 	} else {
@@ -195,7 +198,7 @@ func (h *history) restore() {
 	h.seen = seen
 	for _, ms := range old.PendingMs() {
 		delete(h.seen, ms)
-		if !slices.Contains(old.WaitingMs(fsm.WaitBackfill), ms) {
+		if !slices.Contains(old.WaitingMs(fsmpb.WaitBackfill), ms) {
 			h.unsure[ms] = true
 		}
 	}
@@ -203,7 +206,7 @@ func (h *history) restore() {
 		h.liveInBackup[d.ID] = true
 		h.finish(d) // must be refused
 	}
-	h.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", ReconciledMs: h.now.UnixMilli()})
+	h.apply(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", ReconciledMs: h.now.UnixMilli()})
 	h.now = h.now.Add(2 * maxSkew)
 	h.lead()
 	for ms := range h.ran {
@@ -249,7 +252,7 @@ func (h *history) check() {
 		}
 	}
 	s := h.schedule()
-	handled := len(h.ran) + len(h.unsure) + int(s.Missed+s.Skipped) + len(s.WaitingMs(fsm.WaitRequested, fsm.WaitDelayed))
+	handled := len(h.ran) + len(h.unsure) + int(s.Missed+s.Skipped) + len(s.WaitingMs(fsmpb.WaitRequested, fsmpb.WaitDelayed))
 	if handled < len(certain) || handled > len(possible) {
 		h.t.Errorf("the handled times: got %d (%d run, %d uncertain, %d missed, %d skipped), want %d to %d",
 			handled, len(h.ran), len(h.unsure), s.Missed, s.Skipped, len(certain), len(possible))
@@ -264,10 +267,10 @@ func TestNoScheduledRunIsLostOrDuplicated(t *testing.T) {
 		// The clocks of one of the zones are changed on the next day.
 		h.now, _ = time.Parse(time.DateOnly, pick(h, "2026-03-07", "2026-03-28", "2026-04-04", "2026-10-03", "2026-10-24", "2026-10-31"))
 		h.settings = &fsmpb.Schedule{
-			Name: "s", Overlap: pick(h, fsm.Overlaps...), Keep: 1, Driver: &fsmpb.SubmitDriver{},
+			Name: "s", Overlap: pick(h, schedule.Overlaps...), Keep: 1, Driver: &fsmpb.SubmitDriver{},
 			CatchUpMs: pick[int64](h, 0, 86_400_000), JitterMs: pick[int64](h, 0, 0, 60_000, 1_800_000),
 		}
-		h.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+		h.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 		h.edit()
 		outage := func() {
 			h.now, h.leader = h.now.Add(time.Duration(h.Int64N(int64(pick(h, time.Second, 30*time.Hour))))), h.skew()

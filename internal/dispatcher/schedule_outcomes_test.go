@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
@@ -40,30 +40,30 @@ func (h *history) witness(d *fsm.Driver) {
 	case d.State == fsm.DriverFinished:
 		w.outcome, w.failing = api.TimeSucceeded, false
 		for other, o := range h.seen {
-			o.failing = o.failing && (other > ms || d.Run.Kind != fsm.RunRegular || h.settings.Overlap == fsm.OverlapQueueAll)
+			o.failing = o.failing && (other > ms || d.Run.Kind != fsmpb.RunRegular || h.settings.Overlap == schedule.OverlapQueueAll)
 			h.seen[other] = o
 		}
 	case d.State == fsm.DriverFailed:
-		w.outcome, w.failing = api.TimeFailed, w.failing || d.Run.Kind != fsm.RunBackfill
-	case len(d.Attempts) > 0 || d.Run.Kind == fsm.RunRegular && w.outcome == "":
+		w.outcome, w.failing = api.TimeFailed, w.failing || d.Run.Kind != fsmpb.RunBackfill
+	case len(d.Attempts) > 0 || (d.Run.Kind == fsmpb.RunRegular && w.outcome == ""):
 		w.outcome = api.TimeKilled
-		w.failing = w.failing || (d.Run.Kind != fsm.RunBackfill && h.settings.Overlap == fsm.OverlapQueueAll)
+		w.failing = w.failing || (d.Run.Kind != fsmpb.RunBackfill && h.settings.Overlap == schedule.OverlapQueueAll)
 	}
 	h.seen[ms] = w
 }
 
 // finish launches a run unless it is held, and ends it at random.
 func (h *history) finish(d *fsm.Driver) {
-	h.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: d.ID, TaskId: d.ID}}})
-	end := pick(h, fsm.TaskFinished, fsm.TaskFailed, fsm.TaskFailed, fsm.TaskKilled)
-	h.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: d.ID, State: int32(end)}}})
+	h.apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: d.ID, TaskId: d.ID}}})
+	end := pick(h, fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskFailed, fsmpb.TaskKilled)
+	h.apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: d.ID, State: int32(end)}}})
 }
 
 // outcomes reads all times, page by page.
 func (h *history) outcomes() map[int64]string {
 	all := map[int64]string{}
-	for p := (schedulequery.Period{Limit: 50}); ; {
-		page, err := schedulequery.Outcomes(h.state.View(), h.schedule(), p, h.now)
+	for p := (query.SchedulePeriod{Limit: 50}); ; {
+		page, err := query.ScheduleOutcomes(h.state.View(), h.schedule(), p, h.now)
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -79,17 +79,17 @@ func (h *history) outcomes() map[int64]string {
 
 // repeat runs the failed times again, or one that is missing.
 func (h *history) repeat() {
-	c := &fsmpb.RunSchedule{Name: "s", Kind: string(fsm.RunBackfill), Missing: h.IntN(2) == 0}
-	c.TimesMs, _ = schedulequery.FailedBetween(h.state.View(), h.schedule(), 0, fsm.MaxTimeMs)
+	c := &fsmpb.RunSchedule{Name: "s", Kind: string(fsmpb.RunBackfill), Missing: h.IntN(2) == 0}
+	c.TimesMs, _ = query.FailedBetween(h.state.View(), h.schedule(), 0, fsmpb.MaxTimeMs)
 	if c.Missing {
 		all := h.outcomes()
-		maps.DeleteFunc(all, func(_ int64, o string) bool { return !schedulequery.Missing(o) })
+		maps.DeleteFunc(all, func(_ int64, o string) bool { return !query.MissingTimes(o) })
 		if len(all) > 0 {
 			c.TimesMs = []int64{pick(h, slices.Sorted(maps.Keys(all))...)}
 		}
 	}
 	if len(c.TimesMs) > 0 {
-		h.apply(fsm.NumberRunSchedule, c)
+		h.apply(fsmpb.NumberRunSchedule, c)
 	}
 }
 
@@ -110,7 +110,7 @@ func (h *history) checkOutcomes(certain, possible map[int64]bool) {
 			failingMs = max(failingMs, ms)
 		}
 	}
-	if s.FailedForMs != failingMs || schedulequery.Failing(h.state.View(), s) != (failingMs != 0) {
+	if s.FailedForMs != failingMs || query.ScheduleFailing(h.state.View(), s) != (failingMs != 0) {
 		h.t.Errorf("the schedule is failing because of %d, want %d", s.FailedForMs, failingMs)
 	}
 	for ms, o := range all {

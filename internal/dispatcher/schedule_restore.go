@@ -8,9 +8,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // This file settles, after the restore of a backup, the runs of schedules that may have started since it was made.
@@ -46,15 +46,15 @@ func (l *Leader) settleRestoredRuns(ctx context.Context, w *framework.Writer) {
 // settleSchedule ends the runs of a schedule that still await adoption.
 func (l *Leader) settleSchedule(ctx context.Context, w *framework.Writer, s *fsm.Schedule) error {
 	step := &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()}
-	_, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
+	_, err := w.Write(ctx, fsmpb.NumberAdvanceSchedule, step)
 	return err
 }
 
 // isUnsettled reports whether a schedule still needs settleSchedule after a restore: it was paused in the backup and
 // the times since then are still uncertain, or one of its runs awaits adoption.
 func isUnsettled(v *fsm.View, s *fsm.Schedule) bool {
-	uncertainPause := s.Restored && s.Paused && scheduleoutcome.Decode(s.Outcomes).Pause.Outcome == scheduleoutcome.Uncertain
-	return uncertainPause || slices.ContainsFunc(schedulequery.Runs(v, s), awaitsAdoption)
+	uncertainPause := s.Restored && s.Paused && schedule.DecodeRecord(s.Outcomes).Pause.Outcome == schedule.Uncertain
+	return uncertainPause || slices.ContainsFunc(query.ScheduleRuns(v, s), awaitsAdoption)
 }
 
 // awaitsAdoption reports whether d is a restored run that is held until Mesos says whether it has a task.

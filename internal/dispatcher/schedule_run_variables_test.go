@@ -10,9 +10,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestPlaceholdersAreReplacedOnlyInRuns(t *testing.T) {
@@ -57,9 +58,9 @@ func TestASchedulesSubmissionIsCheckedAsRunsGetIt(t *testing.T) {
 }
 
 func TestARunOfAnEarlierReleaseUsesTheCurrentExpression(t *testing.T) {
-	n := statefixture.New()
-	n.Apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: "job", Cron: "0 9 * * *", Timezone: "Asia/Tokyo", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{},
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "job", Cron: "0 9 * * *", Timezone: "Asia/Tokyo", Overlap: schedule.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{},
 	}})
 	got := (&Service{state: n.State}).variablesOf(fsm.Run{Schedule: "job", TimeMs: msAt("0h")})
 	assert.Equal(t, "previous time", got["HA_DISPATCHER_PREVIOUS_SCHEDULED_TIME"], "2025-12-31T09:00:00+09:00")

@@ -8,8 +8,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 )
 
 // This file is the leader's loop that starts the runs of schedules. The state machine cannot evaluate cron expressions,
@@ -62,7 +64,7 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 		changed, wake := queueChanged()
 		if mustCheck || changed {
 			var wait time.Duration
-			_ = progress.Run(ctx, "the start of a scheduled run", func(ctx context.Context) error { // the function returns no error
+			_ = syncutil.RunWatched(ctx, "the start of a scheduled run", func(ctx context.Context) error { // the function returns no error
 				wait = l.advanceFirst(ctx, w, due)
 				return nil
 			})
@@ -124,7 +126,7 @@ func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedu
 	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunDue) != nil:
 		return msFromNow(scheduleCheckInterval)
 	}
-	r, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
+	r, err := w.Write(ctx, fsmpb.NumberAdvanceSchedule, step)
 	switch {
 	case err != nil:
 		l.logger.Warn("cannot advance schedule; retrying", "schedule", s.Name, "error", err)
@@ -142,14 +144,14 @@ func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedu
 // run on which Mesos has not reported to this leader yet, or a restored run that awaits adoption. Such a run may have
 // ended during an outage, so advance postpones the next run rather than apply the rule by mistake.
 func (l *Leader) mayHaveEnded(v *fsm.View, s *fsm.Schedule) bool {
-	if s.Overlap == fsm.OverlapAllow || s.Overlap == fsm.OverlapQueueAll {
+	if s.Overlap == schedule.OverlapAllow || s.Overlap == schedule.OverlapQueueAll {
 		return false
 	}
-	return slices.ContainsFunc(schedulequery.Runs(v, s), func(d *fsm.Driver) bool {
+	return slices.ContainsFunc(query.ScheduleRuns(v, s), func(d *fsm.Driver) bool {
 		if awaitsAdoption(d) {
 			return true
 		}
-		return d.Run.Kind == fsm.RunRegular && d.State.Active() &&
+		return d.Run.Kind == fsmpb.RunRegular && d.State.Active() &&
 			(!l.engine.Status().Subscribed || l.unreconciledRuns.has(d.Current().TaskID, l.svc.cfg.Clock()))
 	})
 }

@@ -2,6 +2,7 @@ package dispatcher_test
 
 import (
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,7 +13,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -105,6 +107,20 @@ func TestTheNoteOfAPauseIsStoredWithoutTheSchedulesSecrets(t *testing.T) {
 	})
 }
 
+func TestTheNotesOfSchedulesAndAgentsAreRedactedWithTheNodesPattern(t *testing.T) {
+	withPattern := func(c *dispatcher.Config) { c.Launch.Redaction = regexp.MustCompile("pin") }
+	onStage(t, withPattern, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		const note, want = "new pin=hunter33", "new pin=" + redact.Mask
+		s.members("n1")
+		s.schedule("s", "@yearly")
+		assert.NoError(t, s.svc.PauseSchedule(t.Context(), "s", note, dispatcher.Request{}))
+		assert.NoError(t, s.svc.PauseAgent(t.Context(), "agent", "host", note, dispatcher.Request{}))
+		paused, _ := s.state.View().Schedule("s")
+		assert.Equal(t, "the schedule's note", paused.Note, want)
+		assert.Equal(t, "the agent's note", s.state.View().AgentExclusions()[0].Reason, want)
+	})
+}
+
 func TestAnExtraRunAtAWholeSecondIsNotTakenForAScheduledOne(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.members("n1")
@@ -112,7 +128,7 @@ func TestAnExtraRunAtAWholeSecondIsNotTakenForAScheduledOne(t *testing.T) {
 		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		id, err := s.svc.RunSchedule(t.Context(), "s", dispatcher.Request{})
 		assert.NoError(t, err)
-		assert.Equal(t, "an extra run", scheduleoutcome.IsExtraRun(s.in(id, fsm.DriverQueued).Run.TimeMs), true)
+		assert.Equal(t, "an extra run", schedule.IsExtraRun(s.in(id, fsm.DriverQueued).Run.TimeMs), true)
 		assert.ErrorContains(t, errorOf(s.svc.RunUncertain(t.Context(), "s", time.Now(), dispatcher.Request{})), "not uncertain")
 	})
 }

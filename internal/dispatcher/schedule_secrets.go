@@ -84,7 +84,7 @@ func textsByField(sub launch.Submission) map[string]string {
 }
 
 // withStoredSecrets returns given with each redacted key and value replaced by the stored text that it stands for. That
-// is certain only if the text is exactly as the API shows it, so any other text with a mask is an *launch.InvalidError:
+// is certain only if the text is exactly as the API shows it, so any other text with a mask is a *launch.InvalidError:
 // a password must not follow an edited URL to another host. It is also an error if a secret would no longer be redacted
 // in its new place.
 func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {

@@ -43,7 +43,7 @@ func (s *Service) SetSchedule(
 		Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction()),
 		DropBacklog: when.DropBacklog,
 	}
-	return d.warnings, s.writeKeyed(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
+	return d.warnings, s.writeKeyed(ctx, fsmpb.NumberSetSchedule, "set schedule "+name, req, cmd)
 }
 
 // DiffSchedule validates a schedule like SetSchedule, and returns what SetSchedule would change. It changes nothing.
@@ -177,17 +177,17 @@ func (s *Service) draftSchedule(
 func (s *Service) chooseOverlap(ctx context.Context, d *scheduleDraft) error {
 	c := d.schedule
 	switch {
-	case c.Overlap == fsm.OverlapQueueAll:
+	case c.Overlap == schedule.OverlapQueueAll:
 		return s.requireCommandSet(ctx, commandset.QueueAllSince, "the overlap rule queue-all")
 	case c.Overlap != "":
-	case d.old != nil && (d.old.Overlap == fsm.OverlapForbid || d.old.Overlap == fsm.OverlapQueueAll):
+	case d.old != nil && (d.old.Overlap == schedule.OverlapForbid || d.old.Overlap == schedule.OverlapQueueAll):
 		c.Overlap = d.old.Overlap
 	case !timeVariable.Match(c.Driver.Spec):
-		c.Overlap = fsm.OverlapForbid
+		c.Overlap = schedule.OverlapForbid
 	case s.commandSet() >= commandset.QueueAllSince:
-		c.Overlap = fsm.OverlapQueueAll
+		c.Overlap = schedule.OverlapQueueAll
 	default:
-		c.Overlap = fsm.OverlapForbid
+		c.Overlap = schedule.OverlapForbid
 		d.warnings = append(d.warnings, launch.Warning{Key: "overlap", Text: "this schedule may skip times; " +
 			"once all nodes are upgraded, give it '--overlap queue-all' with 'ha-dispatcher schedule update'"})
 	}
@@ -199,7 +199,7 @@ func (s *Service) adviseOnTimes(old *fsm.Schedule, next *fsmpb.Schedule, times *
 	for _, w := range schedule.Warnings(next.Cron) {
 		warnings = append(warnings, launch.Warning{Key: "cron", Text: w})
 	}
-	if next.Overlap == fsm.OverlapQueueAll && next.CatchUpMs != defaultCatchUp.Milliseconds() {
+	if next.Overlap == schedule.OverlapQueueAll && next.CatchUpMs != defaultCatchUp.Milliseconds() {
 		warnings = append(warnings, launch.Warning{Key: "catchUp", Text: "it has no effect, because the overlap rule queue-all runs every time"})
 	}
 	if first, last := daysWithoutRun(old, times, s.scheduleTime()); first != "" {
@@ -216,11 +216,11 @@ func (s *Service) adviseOnTimes(old *fsm.Schedule, next *fsmpb.Schedule, times *
 func (s *Service) trySchedule(c *fsmpb.Schedule) error {
 	c = proto.CloneOf(c)
 	c.Driver.Files = nil // the empty state has none
-	entry, err := fsm.Encode(fsm.NumberSetSchedule, s.stamp("", ""), &fsmpb.SetSchedule{Schedule: c})
+	entry, err := fsm.Encode(fsmpb.NumberSetSchedule, s.stamp("", ""), &fsmpb.SetSchedule{Schedule: c})
 	if err != nil {
 		return err
 	}
-	r, err := fsm.DecodeResult(fsm.New().Apply(1, fsm.StampClock(entry, s.cfg.Clock().UnixMilli(), s.commandSet())))
+	r, err := fsmpb.DecodeResult(fsm.New().Apply(1, fsm.StampClock(entry, s.cfg.Clock().UnixMilli(), s.commandSet())))
 	if err != nil {
 		return err
 	}
@@ -282,8 +282,8 @@ func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
 			texts = append(texts, field+"="+wording.Truncate(*c.New))
 		}
 	}
-	keys := redact.New(nil, secretsOf(pattern, d.sub, d.oldSub))       // the values are redacted already
-	return fsm.Clip(keys.TextIfKnown(strings.Join(texts, ", ")), 2000) // the journal keeps no more
+	keys := redact.New(nil, secretsOf(pattern, d.sub, d.oldSub))         // the values are redacted already
+	return fsmpb.Clip(keys.TextIfKnown(strings.Join(texts, ", ")), 2000) // the journal keeps no more
 }
 
 // settingsOf flattens a schedule's timing and submission into a map from field name to value, with the given secrets

@@ -7,9 +7,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
@@ -41,8 +40,8 @@ func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
 		if got, _ := daysWithoutRun(old, next, noon); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
-		backfilled := new(scheduleoutcome.Record)
-		backfilled.Put(noon.Add(-time.Hour).UnixMilli(), scheduleoutcome.Rule{}).Outcome = scheduleoutcome.Succeeded
+		backfilled := new(schedule.Record)
+		backfilled.Put(noon.Add(-time.Hour).UnixMilli(), schedule.Rule{}).Outcome = schedule.Succeeded
 		old.Outcomes = backfilled.TrimAndEncode(nil)
 		if got, _ := daysWithoutRun(old, next, noon); got != "" {
 			t.Errorf("%+v: got %q, although it was backfilled", c, got)
@@ -71,12 +70,12 @@ func TestADayWhoseRunIsDueCountsAsHavingARun(t *testing.T) {
 }
 
 func TestTheLeaderListsALimitedNumberOfTimes(t *testing.T) {
-	n := statefixture.New()
-	n.Apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: "job", Cron: "* * * * *", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{},
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "job", Cron: "* * * * *", Timezone: "UTC", Overlap: schedule.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{},
 	}})
 	l := &Leader{svc: &Service{state: n.State}}
-	for limit, want := range map[int]int{3: 3, 2 * fsm.MaxRuns: fsm.MaxRuns + 1} {
+	for limit, want := range map[int]int{3: 3, 2 * schedule.MaxRuns: schedule.MaxRuns + 1} {
 		times, err := l.scheduleTimes(&timesRequest{Schedule: "job", After: time.UnixMilli(msAt("0h")), Limit: limit})
 		assert.NoError(t, err)
 		assert.Equal(t, "times", len(times), want)

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
@@ -225,8 +226,8 @@ func TestAScheduleOfAnEarlierReleaseIgnoresItsFilesUntilTheyAreEdited(t *testing
 		assert.NoError(t, err)
 		earlier.IgnoreFiles = true
 		w := framework.Writer{Log: s.log, Term: 1, Clock: time.Now}
-		assert.NoError(t, w.Do(t.Context(), fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-			Name: "s", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 1,
+		assert.NoError(t, w.Do(t.Context(), fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+			Name: "s", Cron: "@daily", Timezone: "UTC", Overlap: schedule.OverlapForbid, Keep: 1,
 			Driver: &fsmpb.SubmitDriver{Spec: assert.Must(dispatcher.EncodeSpec(earlier))},
 		}}))
 		assert.Equal(t, "ignored after another change", ignores(), true)
@@ -239,11 +240,11 @@ func TestAScheduleOfAnEarlierReleaseIgnoresItsFilesUntilTheyAreEdited(t *testing
 func TestADiffComparesEachPartOfTheTimingWithItsOwnOldValue(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		when := dispatcher.ScheduleTimes{
-			Cron: "@daily", Timezone: "Asia/Tokyo", Overlap: fsm.OverlapQueue, CatchUp: time.Hour, Jitter: time.Minute, Keep: 3,
+			Cron: "@daily", Timezone: "Asia/Tokyo", Overlap: schedule.OverlapQueue, CatchUp: time.Hour, Jitter: time.Minute, Keep: 3,
 		}
 		assert.NoError(t, errorOf(s.svc.SetSchedule(t.Context(), "s", when, command, 0, dispatcher.Request{})))
 		when = dispatcher.ScheduleTimes{
-			Cron: "@weekly", Timezone: "UTC", Overlap: fsm.OverlapAllow, CatchUp: 2 * time.Hour, Jitter: time.Second, Keep: 4,
+			Cron: "@weekly", Timezone: "UTC", Overlap: schedule.OverlapAllow, CatchUp: 2 * time.Hour, Jitter: time.Second, Keep: 4,
 		}
 		var got []string
 		for _, c := range assert.Must(s.svc.DiffSchedule(t.Context(), "s", when, command, "")).Changes {
@@ -271,14 +272,14 @@ func TestTheDefaultOverlapRuleDependsOnTheVariablesAndTheStoredRule(t *testing.T
 		return stored.Overlap
 	}
 	const placeholder = "load {{HA_DISPATCHER_PREVIOUS_SCHEDULED_DATE}}"
-	assert.Equal(t, "a placeholder", set("a", "", placeholder), fsm.OverlapQueueAll)
-	assert.Equal(t, "a variable", set("b", "", "load $HA_DISPATCHER_SCHEDULED_TIME"), fsm.OverlapQueueAll)
-	assert.Equal(t, "only the name", set("c", "", "load {{HA_DISPATCHER_SCHEDULE}}"), fsm.OverlapForbid)
-	assert.Equal(t, "a stored forbid", set("c", "", placeholder), fsm.OverlapForbid)
-	assert.Equal(t, "a stored queue-all", set("a", "", "load"), fsm.OverlapQueueAll)
+	assert.Equal(t, "a placeholder", set("a", "", placeholder), schedule.OverlapQueueAll)
+	assert.Equal(t, "a variable", set("b", "", "load $HA_DISPATCHER_SCHEDULED_TIME"), schedule.OverlapQueueAll)
+	assert.Equal(t, "only the name", set("c", "", "load {{HA_DISPATCHER_SCHEDULE}}"), schedule.OverlapForbid)
+	assert.Equal(t, "a stored forbid", set("c", "", placeholder), schedule.OverlapForbid)
+	assert.Equal(t, "a stored queue-all", set("a", "", "load"), schedule.OverlapQueueAll)
 	s.log.Version.Store(12)
-	assert.Equal(t, "during an upgrade", set("e", "", placeholder), fsm.OverlapForbid)
-	assert.Equal(t, "a choice", set("d", fsm.OverlapForbid, placeholder), fsm.OverlapForbid)
+	assert.Equal(t, "during an upgrade", set("e", "", placeholder), schedule.OverlapForbid)
+	assert.Equal(t, "a choice", set("d", schedule.OverlapForbid, placeholder), schedule.OverlapForbid)
 }
 
 func TestAServerWithoutAJarWaitsForTheUpgrade(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
@@ -50,7 +50,7 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time) (*fsmpb.AdvanceSchedu
 	// recordDue records in step what becomes of the times from firstMs up to until, and returns the first time after
 	// until.
 	recordDue := func(times *schedule.Times, firstMs int64, until time.Time) time.Time {
-		if s.Overlap == fsm.OverlapQueueAll && !s.Restored {
+		if s.Overlap == schedule.OverlapQueueAll && !s.Restored {
 			return queueDue(step, s, times, firstMs, until)
 		}
 		// DueAt measures lateness from until, so deduct from the catch-up how much more than the jitter has passed
@@ -87,20 +87,20 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time) (*fsmpb.AdvanceSchedu
 	return step, nil
 }
 
-// isBacklogFull reports whether a schedule with fsm.OverlapQueueAll has no room for another due time. Its NextMs then stays
+// isBacklogFull reports whether a schedule with schedule.OverlapQueueAll has no room for another due time. Its NextMs then stays
 // in the past, so no time is lost.
 func isBacklogFull(s *fsm.Schedule) bool {
-	return s.Overlap == fsm.OverlapQueueAll && s.NextMs != 0 && s.CountWaiting(fsm.WaitDelayed) >= fsm.MaxRuns
+	return s.Overlap == schedule.OverlapQueueAll && s.NextMs != 0 && s.CountWaiting(fsmpb.WaitDelayed) >= schedule.MaxRuns
 }
 
 // queueDue makes step run all times from firstMs up to until, as far as the backlog has room. It returns the first time
 // that is left.
 func queueDue(step *fsmpb.AdvanceSchedule, s *fsm.Schedule, times *schedule.Times, firstMs int64, until time.Time) time.Time {
 	next := time.UnixMilli(firstMs)
-	room := fsm.MaxRuns - s.CountWaiting(fsm.WaitDelayed)
+	room := schedule.MaxRuns - s.CountWaiting(fsmpb.WaitDelayed)
 	// The times of a former expression cannot be left for later. The latest get extra room, and any others are missed.
 	if s.NextMs == 0 {
-		room = fsm.MaxRuns
+		room = schedule.MaxRuns
 		if latest := latestTimes(times, firstMs, until.Add(time.Millisecond)); len(latest) == room {
 			missed := times.DueAt(next, time.UnixMilli(latest[0]-1), -1)
 			step.Missed, step.MissedMs = missed.Missed, msOrZero(missed.Last)
@@ -143,8 +143,8 @@ func startOf(s *fsm.Schedule, now time.Time) time.Time {
 func handledMs(v *fsm.View, s *fsm.Schedule) int64 {
 	latest := s.HandledMs
 	if latest == 0 {
-		for _, d := range schedulequery.Runs(v, s) {
-			if d.Run.Kind == fsm.RunRegular {
+		for _, d := range query.ScheduleRuns(v, s) {
+			if d.Run.Kind == fsmpb.RunRegular {
 				latest = max(latest, d.Run.TimeMs)
 			}
 		}
@@ -152,17 +152,17 @@ func handledMs(v *fsm.View, s *fsm.Schedule) int64 {
 	return max(latest, s.MissedMs)
 }
 
-// latestTimes returns the last fsm.MaxRuns times from firstMs up to but excluding next, in order.
+// latestTimes returns the last schedule.MaxRuns times from firstMs up to but excluding next, in order.
 func latestTimes(times *schedule.Times, firstMs int64, next time.Time) (all []int64) {
-	for at := times.Before(next); !at.IsZero() && at.UnixMilli() >= firstMs && len(all) < fsm.MaxRuns; at = times.Before(at) {
+	for at := times.Before(next); !at.IsZero() && at.UnixMilli() >= firstMs && len(all) < schedule.MaxRuns; at = times.Before(at) {
 		all = append(all, at.UnixMilli())
 	}
 	slices.Reverse(all)
 	return all
 }
 
-// msOrNever converts t to Unix milliseconds. The zero time means never, and becomes fsm.MaxTimeMs.
-func msOrNever(t time.Time) int64 { return cmp.Or(msOrZero(t), fsm.MaxTimeMs) }
+// msOrNever converts t to Unix milliseconds. The zero time means never, and becomes fsmpb.MaxTimeMs.
+func msOrNever(t time.Time) int64 { return cmp.Or(msOrZero(t), fsmpb.MaxTimeMs) }
 
 // msOrZero converts t to Unix milliseconds. The zero time means none, and becomes 0.
 func msOrZero(t time.Time) int64 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -106,19 +107,19 @@ func TestAStepAccountsForEveryDueTime(t *testing.T) {
 
 func TestAStepListsOnlyTheLatestUncertainTimes(t *testing.T) {
 	s := &fsm.Schedule{Cron: "* * * * *", Timezone: "UTC", NextMs: msAt("0h"), Restored: true}
-	nowMs := s.NextMs + (fsm.MaxRuns+5)*60_000
+	nowMs := s.NextMs + (schedule.MaxRuns+5)*60_000
 	step, err := nextStep(fsm.New().View(), s, time.UnixMilli(nowMs))
 	assert.NoError(t, err)
-	assert.Equal(t, "times", len(step.UncertainMs), fsm.MaxRuns)
+	assert.Equal(t, "times", len(step.UncertainMs), schedule.MaxRuns)
 	assert.Equal(t, "the latest", slices.Max(step.UncertainMs), nowMs)
 }
 
 func TestQueueAllRunsEveryDueTime(t *testing.T) {
-	s := fsm.Schedule{Overlap: fsm.OverlapQueueAll, NextMs: msAt("9h")}
+	s := fsm.Schedule{Overlap: schedule.OverlapQueueAll, NextMs: msAt("9h")}
 	assert.Equal(t, "after an outage", stepAt(s, msAt("11h30m")), "run 09:00, run 10:00, run 11:00, next 12:00")
-	s.Waiting = make([]fsm.WaitingTime, fsm.MaxRuns-2)
+	s.Waiting = make([]fsm.WaitingTime, schedule.MaxRuns-2)
 	assert.Equal(t, "with little room", stepAt(s, msAt("11h30m")), "run 09:00, run 10:00, next 11:00")
-	s.Waiting = make([]fsm.WaitingTime, fsm.MaxRuns)
+	s.Waiting = make([]fsm.WaitingTime, schedule.MaxRuns)
 	assert.Equal(t, "without room", stepAt(s, msAt("11h30m")), "nothing")
 
 	s.NextMs, s.SinceMs = 0, msAt("10h40m")
@@ -128,6 +129,6 @@ func TestQueueAllRunsEveryDueTime(t *testing.T) {
 	s.Former = &fsm.FormerTimes{Cron: "* * * * *", Timezone: "UTC", NextMs: msAt("0h")}
 	assert.Contains(t, stepAt(s, msAt("17h30m")), "missed 21 until 00:20, run 00:21, ", "run 17:00, next 18:00")
 
-	restored := fsm.Schedule{Overlap: fsm.OverlapQueueAll, NextMs: msAt("11h"), Restored: true}
+	restored := fsm.Schedule{Overlap: schedule.OverlapQueueAll, NextMs: msAt("11h"), Restored: true}
 	assert.Equal(t, "after a restore", stepAt(restored, msAt("11h30m")), "uncertain 11:00, next 12:00")
 }

@@ -7,7 +7,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 )
 
 // This file has the requests that control an existing schedule: pausing, deleting, and starting runs by hand.
@@ -18,7 +19,7 @@ type ScheduleTimes struct {
 	Cron     string // five fields, or @daily, @every 10m and the like
 	Timezone string // such as Europe/Berlin; default UTC
 	// Overlap is what happens if a run is due while an earlier one is in progress: one of
-	// fsm.Overlaps. By default, a stored forbid or queue-all stays. Otherwise, the default is queue-all if the submission
+	// schedule.Overlaps. By default, a stored forbid or queue-all stays. Otherwise, the default is queue-all if the submission
 	// mentions a variable for a scheduled time, and else forbid.
 	Overlap string
 	// CatchUp is the maximum age of the latest missed run for it to be started after an outage.
@@ -44,7 +45,7 @@ func (c ScheduleTimes) withDefaults() ScheduleTimes {
 // meantime are skipped.
 func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Request) error {
 	// Redact the note now. The journal keeps it even after the schedule, and with it the knowledge of its secrets, is
-	// gone.
+	// gone. And those who display it know only the default pattern.
 	if note != "" {
 		v, err := s.View(ctx, Linearizable)
 		if err != nil {
@@ -53,36 +54,38 @@ func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Requ
 		if current, found := v.Schedule(name); found {
 			note = s.redact(current.Driver.Spec, note)
 		}
+		note = redact.Text(s.Redaction(), note)
 	}
 	cmd := &fsmpb.PauseSchedule{Name: name, Paused: true, Note: note, User: req.User, AtMs: s.scheduleTime().UnixMilli()}
-	return s.writeKeyed(ctx, fsm.NumberPauseSchedule, "pause schedule "+name, req, cmd)
+	return s.writeKeyed(ctx, fsmpb.NumberPauseSchedule, "pause schedule "+name, req, cmd)
 }
 
 // ResumeSchedule undoes PauseSchedule, and forgets runs that may have happened before a restore.
 func (s *Service) ResumeSchedule(ctx context.Context, name string, req Request) error {
 	cmd := &fsmpb.PauseSchedule{Name: name, User: req.User, AtMs: s.scheduleTime().UnixMilli()}
-	return s.writeKeyed(ctx, fsm.NumberPauseSchedule, "resume schedule "+name, req, cmd)
+	return s.writeKeyed(ctx, fsmpb.NumberPauseSchedule, "resume schedule "+name, req, cmd)
 }
 
 // DeleteSchedule deletes a schedule if it has this revision, or in any case if revision is 0. Its runs are kept.
 func (s *Service) DeleteSchedule(ctx context.Context, name string, revision uint64, req Request) error {
 	cmd := &fsmpb.DeleteSchedule{Name: name, Revision: revision, User: req.User}
-	return s.writeKeyed(ctx, fsm.NumberDeleteSchedule, "delete schedule "+name, req, cmd)
+	return s.writeKeyed(ctx, fsmpb.NumberDeleteSchedule, "delete schedule "+name, req, cmd)
 }
 
 // GiveSchedule makes a schedule, and the runs that it starts from now on, belong to another user.
 func (s *Service) GiveSchedule(ctx context.Context, name, owner string, req Request) error {
-	return s.writeKeyed(ctx, fsm.NumberGiveSchedule, "give schedule "+name, req, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
+	return s.writeKeyed(ctx, fsmpb.NumberGiveSchedule, "give schedule "+name, req,
+		&fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
 }
 
 // RunSchedule starts an extra run now. It returns the id of its driver, or "" if the run has to wait.
 func (s *Service) RunSchedule(ctx context.Context, name string, req Request) (id string, err error) {
 	now := s.scheduleTime()
 	// An extra run is told from a scheduled one by a time that is not a whole second.
-	if !scheduleoutcome.IsExtraRun(now.UnixMilli()) {
+	if !schedule.IsExtraRun(now.UnixMilli()) {
 		now = now.Add(time.Millisecond)
 	}
-	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunRegular)}, req, now)
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsmpb.RunRegular)}, req, now)
 }
 
 // Backfill describes a run of a schedule for each of the times, in order and as the overlap rule allows.
@@ -104,14 +107,14 @@ type Backfill struct {
 // Backfill requests the runs that b describes. It returns the id of the first run's driver, or "" if that run has to wait.
 func (s *Service) Backfill(ctx context.Context, b Backfill, req Request) (id string, err error) {
 	body := &fsmpb.RunSchedule{
-		Name: b.Schedule, Kind: string(fsm.RunBackfill), Missing: b.Missing, Period: b.Period, IgnorePause: b.IgnorePause,
+		Name: b.Schedule, Kind: string(fsmpb.RunBackfill), Missing: b.Missing, Period: b.Period, IgnorePause: b.IgnorePause,
 	}
 	return s.requestRuns(ctx, body, req, b.Times...)
 }
 
 // RunUncertain is RunSchedule for one of the times that may have run before a backup was restored.
 func (s *Service) RunUncertain(ctx context.Context, name string, at time.Time, req Request) (id string, err error) {
-	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunAgain)}, req, at)
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsmpb.RunAgain)}, req, at)
 }
 
 // requestRuns completes body with the user and the times, and commits it. It returns the id of the first run's driver,
@@ -123,7 +126,7 @@ func (s *Service) requestRuns(ctx context.Context, body *fsmpb.RunSchedule, req 
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	r, err := s.write(ctx, fsm.NumberRunSchedule, s.stamp("run schedule "+body.Name, req.Key), body, req.Trace)
+	r, err := s.write(ctx, fsmpb.NumberRunSchedule, s.stamp("run schedule "+body.Name, req.Key), body, req.Trace)
 	if err == nil {
 		err = fsm.ResultError(r)
 	}
@@ -133,7 +136,7 @@ func (s *Service) requestRuns(ctx context.Context, body *fsmpb.RunSchedule, req 
 // CancelBackfill drops the runs of a schedule's backfill that have not been launched. Those that have been launched
 // continue.
 func (s *Service) CancelBackfill(ctx context.Context, name string, req Request) error {
-	return s.writeKeyed(ctx, fsm.NumberCancelBackfill, "cancel backfill "+name, req, &fsmpb.CancelBackfill{Name: name, User: req.User})
+	return s.writeKeyed(ctx, fsmpb.NumberCancelBackfill, "cancel backfill "+name, req, &fsmpb.CancelBackfill{Name: name, User: req.User})
 }
 
 // timesRequest asks the leader for a schedule's run times, because nodes may have different time zone data.
@@ -151,7 +154,7 @@ func (s *Service) ScheduleTimes(ctx context.Context, name string, after, until t
 	return times, err
 }
 
-// scheduleTimes serves a timesRequest. It returns at most one time more than the fsm.MaxRuns that a backfill may have.
+// scheduleTimes serves a timesRequest. It returns at most one time more than the schedule.MaxRuns that a backfill may have.
 func (l *Leader) scheduleTimes(q *timesRequest) ([]time.Time, error) {
 	s, found := l.svc.state.View().Schedule(q.Schedule)
 	if !found {
@@ -162,7 +165,7 @@ func (l *Leader) scheduleTimes(q *timesRequest) ([]time.Time, error) {
 		return nil, err
 	}
 	out := []time.Time{}
-	limit := min(q.Limit, fsm.MaxRuns+1)
+	limit := min(q.Limit, schedule.MaxRuns+1)
 	for at := times.After(q.After); len(out) < limit && !at.IsZero() && (q.Until.IsZero() || !at.After(q.Until)); at = times.After(at) {
 		out = append(out, at)
 	}

@@ -13,18 +13,19 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // applyToScrape applies a command that must be accepted.
-func applyToScrape(t *testing.T, state *fsm.State, n fsm.Number, body proto.Message) *fsmpb.Result {
+func applyToScrape(t *testing.T, state *fsm.State, n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	t.Helper()
 	index, stamp := state.Index()+1, fsm.Stamp{TimeMs: 1_790_000_000_000}
 	binary.BigEndian.PutUint64(stamp.RequestID[:], index)
 	entry, err := fsm.Encode(n, stamp, body)
 	assert.NoError(t, err)
-	r, err := fsm.DecodeResult(state.Apply(index, fsm.StampClock(entry, stamp.TimeMs, fsm.CommandVersion)))
+	r, err := fsmpb.DecodeResult(state.Apply(index, fsm.StampClock(entry, stamp.TimeMs, fsm.CommandVersion)))
 	if err != nil || fsm.ResultError(r) != nil {
 		t.Fatalf("Apply = %v, %v, want the command accepted", r, err)
 	}
@@ -37,7 +38,7 @@ func driverToScrape(i int) *fsmpb.SubmitDriver {
 
 func scheduleToScrape(name string) *fsmpb.SetSchedule {
 	return &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: name, Cron: "0 0 * * *", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 10, Driver: driverToScrape(0),
+		Name: name, Cron: "0 0 * * *", Timezone: "UTC", Overlap: schedule.OverlapForbid, Keep: 10, Driver: driverToScrape(0),
 	}}
 }
 
@@ -45,14 +46,14 @@ func scheduleToScrape(name string) *fsmpb.SetSchedule {
 func stateToScrape(t *testing.T, drivers, schedules int) *fsm.State {
 	t.Helper()
 	state := fsm.New()
-	apply := func(n fsm.Number, body proto.Message) { applyToScrape(t, state, n, body) }
-	apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f", Master: "http://127.0.0.1:5050"})
-	apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100_000, RetainedDrivers: 10, RetryWaitMaxS: 60, DedupWindow: 10})
+	apply := func(n fsmpb.Number, body proto.Message) { applyToScrape(t, state, n, body) }
+	apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f", Master: "http://127.0.0.1:5050"})
+	apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100_000, RetainedDrivers: 10, RetryWaitMaxS: 60, DedupWindow: 10})
 	for i := range drivers {
-		apply(fsm.NumberSubmitDriver, driverToScrape(i))
+		apply(fsmpb.NumberSubmitDriver, driverToScrape(i))
 	}
 	for i := range schedules {
-		apply(fsm.NumberSetSchedule, scheduleToScrape(fmt.Sprint("report-", i)))
+		apply(fsmpb.NumberSetSchedule, scheduleToScrape(fmt.Sprint("report-", i)))
 	}
 	return state
 }
@@ -99,7 +100,7 @@ func TestTheSampleOfTheQueueTakesFromEachGroupInTurn(t *testing.T) {
 func plainSeries(t *testing.T, f scheduleFamily, v *fsm.View) (want []*dto.Metric) {
 	all := slices.Collect(v.Schedules)
 	for _, s := range all {
-		if value := f.value(&scheduleSeries{Schedule: s, failing: schedulequery.Failing(v, s)}); value != 0 || len(all) <= f.keepZerosUpTo {
+		if value := f.value(&scheduleSeries{Schedule: s, failing: query.ScheduleFailing(v, s)}); value != 0 || len(all) <= f.keepZerosUpTo {
 			series := new(dto.Metric)
 			assert.NoError(t, prometheus.MustNewConstMetric(f.desc, f.kind, value, "default", s.Name).Write(series))
 			want = append(want, series)
@@ -111,7 +112,7 @@ func plainSeries(t *testing.T, f scheduleFamily, v *fsm.View) (want []*dto.Metri
 func TestReusedSeriesOfSchedulesAreCurrent(t *testing.T) {
 	state := stateToScrape(t, 0, maxSchedulesWithZeros-1)
 	m := newScheduleMetrics(state)
-	apply := func(what string, n fsm.Number, body proto.Message) *fsmpb.Result {
+	apply := func(what string, n fsmpb.Number, body proto.Message) *fsmpb.Result {
 		t.Helper()
 		r := applyToScrape(t, state, n, body)
 		for i, got := range m.currentByFamily() {
@@ -129,25 +130,25 @@ func TestReusedSeriesOfSchedulesAreCurrent(t *testing.T) {
 	}
 	advance := func(runMs int64, missed uint64) string {
 		s := schedule()
-		return apply("a due time", fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{
+		return apply("a due time", fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{
 			Name: name, Revision: s.Revision, DueMs: s.NextMs, NextMs: max(s.NextMs, 1_790_000_000_000) + dayMs, RunMs: runMs, Missed: missed,
 		}).DriverId
 	}
 	run := func(end fsm.TaskState) {
 		id := advance(schedule().NextMs, 0)
-		apply("a launch", fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a"}}})
-		apply("the end of a run", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(end)}}})
+		apply("a launch", fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a"}}})
+		apply("the end of a run", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(end)}}})
 	}
 
-	apply("a new first schedule", fsm.NumberSetSchedule, scheduleToScrape("a"))
-	apply("too many for zeros", fsm.NumberSetSchedule, scheduleToScrape("z"))
+	apply("a new first schedule", fsmpb.NumberSetSchedule, scheduleToScrape("a"))
+	apply("too many for zeros", fsmpb.NumberSetSchedule, scheduleToScrape("z"))
 	advance(0, 2)
-	run(fsm.TaskFinished)
-	assert.Equal(t, "the run has succeeded", schedulequery.Succeeded(state.View(), schedule()), true)
-	run(fsm.TaskFailed) // the driver is retried, which does not change the schedule's record
-	assert.Equal(t, "the schedule is failing", schedulequery.Failing(state.View(), schedule()), true)
-	apply("few enough for zeros", fsm.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "report-4"})
-	apply("the deletion of the last schedule", fsm.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "z"})
+	run(fsmpb.TaskFinished)
+	assert.Equal(t, "the run has succeeded", query.ScheduleSucceeded(state.View(), schedule()), true)
+	run(fsmpb.TaskFailed) // the driver is retried, which does not change the schedule's record
+	assert.Equal(t, "the schedule is failing", query.ScheduleFailing(state.View(), schedule()), true)
+	apply("few enough for zeros", fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "report-4"})
+	apply("the deletion of the last schedule", fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "z"})
 }
 
 func TestSchedulesGatherTheSameSeriesWithoutAllocatingForEach(t *testing.T) {

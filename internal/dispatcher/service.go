@@ -15,9 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -58,9 +57,6 @@ type Log interface {
 
 // Request identifies a client's request.
 type Request = propose.Request
-
-// Trace is the type of Request.Trace.
-type Trace = propose.Trace
 
 // Errors that callers can act on. Errors from raftstore (no leader, outcome
 // unknown), *launch.InvalidError and *fsm.RefusedError are returned unchanged.
@@ -138,7 +134,7 @@ func (s *Service) Description(d *fsm.Driver) (*launch.Description, error) {
 // Property returns one property of a driver's Description, or "". It is much cheaper than Description.
 func (s *Service) Property(d *fsm.Driver, key string) (string, error) {
 	// Read the value straight from the encoded submission, unless it has placeholders that Description must expand.
-	if value, ok := specwire.Property(d.Spec, key); ok && !hasRunPlaceholders(value) {
+	if value, ok := specpb.Property(d.Spec, key); ok && !hasRunPlaceholders(value) {
 		return string(value), nil
 	}
 	desc, err := s.Description(d)
@@ -180,7 +176,7 @@ func (s *Service) Kill(ctx context.Context, id string, req Request) (KillReceipt
 	}
 	stamp := s.stamp(what+id, req.Key)
 	cmd := &fsmpb.KillDriver{DriverId: id, Reason: req.Requested("killed on request"), User: req.User, GiveUp: req.Force}
-	r, err := s.write(ctx, fsm.NumberKillDriver, stamp, cmd, req.Trace)
+	r, err := s.write(ctx, fsmpb.NumberKillDriver, stamp, cmd, req.Trace)
 	if err != nil {
 		return KillReceipt{}, err
 	}
@@ -238,10 +234,10 @@ func errNotReady() error {
 // machine may still have refused it, which fsm.ResultError tells. A command that some member does not support yet is
 // refused without being proposed. trace may be nil.
 func (s *Service) write(
-	ctx context.Context, n fsm.Number, stamp fsm.Stamp, body proto.Message, trace *propose.Trace,
+	ctx context.Context, n fsmpb.Number, stamp fsm.Stamp, body proto.Message, trace *propose.Trace,
 ) (*fsmpb.Result, error) {
-	if n.Since() > commandset.Oldest {
-		if err := s.requireCommandSet(ctx, n.Since(), "'"+n.Name()+"'"); err != nil {
+	if fsm.CommandSince(n) > commandset.Oldest {
+		if err := s.requireCommandSet(ctx, fsm.CommandSince(n), "'"+fsm.CommandName(n)+"'"); err != nil {
 			return nil, err
 		}
 	}
@@ -255,7 +251,7 @@ func (s *Service) write(
 // writeKeyed is write for a request that clients may retry with the same Request.Key. kind names the operation and its
 // target, and is part of the request ID, so one key can serve different operations. It waits up to Config.SubmitWait,
 // and returns a refusal as an error.
-func (s *Service) writeKeyed(ctx context.Context, n fsm.Number, kind string, req Request, body proto.Message) error {
+func (s *Service) writeKeyed(ctx context.Context, n fsmpb.Number, kind string, req Request, body proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
 	r, err := s.write(ctx, n, s.stamp(kind, req.Key), body, req.Trace)
@@ -267,7 +263,7 @@ func (s *Service) writeKeyed(ctx context.Context, n fsm.Number, kind string, req
 
 // writeUnkeyed is write with a random request ID, for requests without an idempotency key. It returns a refusal as an
 // error, and has no timeout of its own.
-func (s *Service) writeUnkeyed(ctx context.Context, n fsm.Number, body proto.Message) error {
+func (s *Service) writeUnkeyed(ctx context.Context, n fsmpb.Number, body proto.Message) error {
 	r, err := s.write(ctx, n, s.stamp("", ""), body, nil)
 	if err != nil {
 		return err
@@ -301,7 +297,7 @@ func (s *Service) requireCommandSet(ctx context.Context, set uint32, feature str
 		}
 	}
 	if !supported() {
-		return hold.BlockersOf(set, s.state, s.log.Status().Members).Err(fsm.CodeNotReady, "for "+feature)
+		return propose.BlockersOf(set, s.state, s.log.Status().Members).Err(fsm.CodeNotReady, "for "+feature)
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func TestUnknownOutcomeStaysUnknown(t *testing.T) {
 			if later == nil {
 				p := fsm.DefaultPolicy()
 				p.MaxDrivers = 0
-				s.apply(fsm.NumberSetPolicy, p)
+				s.apply(fsmpb.NumberSetPolicy, p)
 			}
 			fail := unknownOnce(later)
 			s.log.Intercept(func(context.Context) error { return fail() }, nil)
@@ -151,7 +151,7 @@ func TestTheClusterSaysWhetherItAcceptsDrivers(t *testing.T) {
 			{"Mesos has not answered since", []*fsmpb.FrameworkEvent{{Event: fsm.FrameworkSubscribe, FrameworkId: "next"}, {Event: fsm.FrameworkDisconnect}}, false},
 		} {
 			for _, e := range step.events {
-				s.apply(fsm.NumberFrameworkEvent, e)
+				s.apply(fsmpb.NumberFrameworkEvent, e)
 			}
 			c, err := s.svc.Cluster(t.Context())
 			assert.NoError(t, err)
@@ -180,7 +180,7 @@ func TestTheClusterSaysWhenItsQueueIsFull(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		var told []string
 		for _, e := range query.Journal(s.state.View(), true) {
-			if e.Event == fsm.JournalQueueFull {
+			if e.Event == fsmpb.JournalQueueFull {
 				told = append(told, e.String())
 			}
 		}

@@ -21,7 +21,8 @@ func TestAStoredDriverThatIsTooLargeIsNeitherLaunchedNorSubmittedAgain(t *testin
 			Environment: []launch.KV{{Key: "BIG", Value: strings.Repeat("x", 70_000)}},
 		})
 		assert.NoError(t, err)
-		id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "d", Queue: launch.DefaultQueue, Cores: 1, MemMib: 1024, Spec: spec}).DriverId
+		id := s.apply(fsmpb.NumberSubmitDriver,
+			&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "d", Queue: launch.DefaultQueue, Cores: 1, MemMib: 1024, Spec: spec}).DriverId
 		offers(m, "o")
 		s.in(id, fsm.DriverError)
 		var invalid *launch.InvalidError

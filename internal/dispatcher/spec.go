@@ -15,7 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
 )
 
 // A spec is a launch.Description in the form in which the log stores it, an encoded specpb.Spec. To the state machine
@@ -193,7 +192,7 @@ func partsRepeatedIn(spec []byte, text string) []byte {
 	}
 	ngrams := redact.NewNGramFilter(text)
 	defer ngrams.Release(text)
-	return specwire.Filter(spec, func(part []byte) bool {
+	return specpb.Filter(spec, func(part []byte) bool {
 		// Keep every part with quotes: Java options are unquoted before their secrets are extracted.
 		quoted := bytes.IndexByte(part, '"') >= 0 || bytes.IndexByte(part, '\'') >= 0
 		return quoted || redact.MayContainSecret(ngrams, part)

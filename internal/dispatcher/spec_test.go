@@ -15,11 +15,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestSpecKeepsEveryField(t *testing.T) {
-	fill.RoundTrip(t, func(d *launch.Description) *launch.Description {
+	testutil.KeepsEveryField(t, func(d *launch.Description) *launch.Description {
 		data, err := EncodeSpec(d)
 		if err == nil {
 			d, err = DecodeSpec(data)
@@ -29,12 +29,12 @@ func TestSpecKeepsEveryField(t *testing.T) {
 		}
 		return d
 	}, "IgnoreFiles") // it depends on the properties; see TestOnlyANewCommandFetchesItsFiles
-	data, _ := EncodeSpec(fill.New[launch.Description]())
+	data, _ := EncodeSpec(testutil.Filled[launch.Description]())
 	stored := new(specpb.Spec)
 	if err := proto.Unmarshal(data, stored); err != nil {
 		t.Fatal(err)
 	}
-	fill.Written(t, stored, "FetchCommandFiles")
+	testutil.WritesEveryField(t, stored, "FetchCommandFiles")
 }
 
 // Protobuf does not promise that its encoding stays the same, so this guards upgrades of that module.

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -87,7 +87,7 @@ func newStageOn(t *testing.T, log *fake.Log, tune func(*dispatcher.Config)) *sta
 	}()
 	s.depose = func() { cancel(); <-ended }
 	t.Cleanup(s.depose)
-	wait.Until(t, "the leader", func() bool { return s.leader.Status().Leading })
+	testutil.WaitUntil(t, "the leader", func() bool { return s.leader.Status().Leading })
 	return s
 }
 
@@ -123,7 +123,7 @@ func (s *stage) subscribed() *fake.Mesos {
 // want waits for the next call with this name and skips all others.
 func (s *stage) want(m *fake.Mesos, name string) (c fake.Call) {
 	s.t.Helper()
-	wait.Until(s.t, name, func() (found bool) {
+	testutil.WaitUntil(s.t, name, func() (found bool) {
 		c, found = m.Next(name)
 		return found
 	})
@@ -202,7 +202,7 @@ func offers(m *fake.Mesos, id string) { m.Offer(offer(id, "agent", scalars(4, 81
 func (s *stage) in(id string, want fsm.DriverState) *fsm.Driver {
 	s.t.Helper()
 	var d *fsm.Driver
-	wait.Until(s.t, string(want), func() bool {
+	testutil.WaitUntil(s.t, string(want), func() bool {
 		d, _ = s.state.Driver(id)
 		return d != nil && d.State == want
 	})

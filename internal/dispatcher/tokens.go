@@ -46,10 +46,10 @@ func (s *Service) CreateToken(ctx context.Context, k *fsm.Token, validMs int64) 
 	k.Hash = hash[:]
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	return secret, s.writeUnkeyed(ctx, fsm.NumberCreateToken, &fsmpb.CreateToken{Token: k, ValidMs: validMs})
+	return secret, s.writeUnkeyed(ctx, fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: k, ValidMs: validMs})
 }
 
 // RevokeToken deletes the token with this name. Errors: *fsm.RefusedError, and those of the log.
 func (s *Service) RevokeToken(ctx context.Context, name string, req Request) error {
-	return s.writeKeyed(ctx, fsm.NumberRevokeToken, "revoke "+name, req, &fsmpb.RevokeToken{Name: name, User: req.User})
+	return s.writeKeyed(ctx, fsmpb.NumberRevokeToken, "revoke "+name, req, &fsmpb.RevokeToken{Name: name, User: req.User})
 }

@@ -14,10 +14,10 @@ import (
 
 // A submission can refer to files that were uploaded to the nodes. At submission, the driver's record gets the hashes
 // of those files. At each launch, the leader chooses the node from which the agent fetches them. The files themselves
-// are stored and served by internal/shared/upload.
+// are stored and served by internal/upload.
 
 // uploadedFiles returns the distinct SHA-256 hashes, sorted, of the uploaded files that a driver refers to. A malformed
-// reference is an *launch.InvalidError.
+// reference is a *launch.InvalidError.
 func uploadedFiles(d *launch.Description) (hashes []string, _ error) {
 	for key, list := range fetch.Lists(d.AppResource, d.Property) {
 		refs, err := uploadref.ParseLists(list)

@@ -11,10 +11,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 func TestAFailedFetchIsRepeatedFiveTimesWithOtherNodes(t *testing.T) {
@@ -24,7 +24,7 @@ func TestAFailedFetchIsRepeatedFiveTimesWithOtherNodes(t *testing.T) {
 		s.announce("n2", "A")
 		sum := strings.Repeat("a", 64)
 		add := &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}}
-		_, err := propose.WithRetry(t.Context(), s.log, fsm.NumberAddFile, propose.Stamp(time.Now(), "", ""), add)
+		_, err := propose.WithRetry(t.Context(), s.log, fsmpb.NumberAddFile, propose.Stamp(time.Now(), "", ""), add)
 		assert.NoError(t, err)
 		id, previous := s.submit(props{"spark.files": "upload://" + sum + "/run"}), ""
 		reasons := []mesos.TaskStatus_Reason{mesos.REASON_CONTAINER_LAUNCH_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT}
@@ -51,13 +51,13 @@ func TestOutputIsHiddenWhileItHasAValidTokenForUploads(t *testing.T) {
 		s.members("n1")
 		s.announce("n1", "A")
 		sum := strings.Repeat("a", 64)
-		s.apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
+		s.apply(fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
 		id := s.launch(m, props{"spark.files": "upload://" + sum + "/run"})
-		_, _, err := s.svc.Output(t.Context(), sandbox.File{TaskID: id}, 0)
+		_, _, err := s.svc.Output(t.Context(), mesosapi.TaskFile{TaskID: id}, 0)
 		assert.ErrorIs(t, "before the start", err, dispatcher.ErrNoOutput)
 		m.Update(id, "agent", mesos.TASK_RUNNING)
 		s.in(id, fsm.DriverRunning)
-		data, _, err := s.svc.Output(t.Context(), sandbox.File{TaskID: id}, 0)
+		data, _, err := s.svc.Output(t.Context(), mesosapi.TaskFile{TaskID: id}, 0)
 		assert.NoError(t, err)
 		assert.Equal(t, "output", string(data), "fetched")
 	})

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -40,7 +40,7 @@ func configured(t *testing.T, conf props) func(*dispatcher.Config) {
 func (s *stage) counts(queued, launched, retrying, finished int) {
 	s.t.Helper()
 	want := fsm.Counts{Waiting: queued, Active: launched, Retrying: retrying, Finished: finished}
-	wait.Until(s.t, fmt.Sprintf("%+v", want), func() bool { return s.state.Counts() == want })
+	testutil.WaitUntil(s.t, fmt.Sprintf("%+v", want), func() bool { return s.state.Counts() == want })
 }
 
 func (s *stage) queue() (ids []string) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher/webhook"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
@@ -30,14 +29,14 @@ const (
 func (s *Service) SetWebhook(ctx context.Context, queue string, w *api.NewWebhook, req Request) error {
 	c := &fsmpb.SetWebhook{Queue: queue, User: req.User}
 	if w != nil {
-		key, err := webhook.Check(*w)
+		key, err := checkWebhook(*w)
 		if err != nil {
 			return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: err.Error()}
 		}
 		c.Url, c.Key = w.URL, key
 	}
 	// The request ID is a hash of the whole change, so another change with the same key is another request.
-	return s.writeKeyed(ctx, fsm.NumberSetWebhook, fmt.Sprintf("set webhook %q %q %x", queue, c.Url, c.Key), req, c)
+	return s.writeKeyed(ctx, fsmpb.NumberSetWebhook, fmt.Sprintf("set webhook %q %q %x", queue, c.Url, c.Key), req, c)
 }
 
 // TestWebhook sends a test from this node, once. Errors: *fsm.RefusedError, also if the delivery fails, and those of the log.
@@ -50,7 +49,7 @@ func (s *Service) TestWebhook(ctx context.Context, queue string) error {
 	if !found {
 		return &fsm.RefusedError{Code: fsm.CodeNotFound, Message: "that queue has no webhook; see 'ha-dispatcher queue webhook list'"}
 	}
-	if err := webhook.Send(ctx, s.cfg.WebhookDialer, h, webhook.Test(queue, s.webUI(), s.cfg.Clock()), s.cfg.Clock()); err != nil {
+	if err := sendWebhook(ctx, s.cfg.WebhookDialer, h, webhookTestMessage(queue, s.webUI(), s.cfg.Clock()), s.cfg.Clock()); err != nil {
 		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fmt.Sprintf("the test from node %s has failed: %v", s.log.Status().NodeID, err)}
 	}
 	return nil
@@ -110,7 +109,7 @@ func (l *Leader) deliver(ctx context.Context, w *framework.Writer, c *courier, h
 		if c.messages.Tokens() >= float64(take) { // each can have a message of its own
 			take = 1
 		}
-		if !c.messages.Allow() || w.Do(ctx, fsm.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: h.Queue, Take: uint32(take)}) != nil {
+		if !c.messages.Allow() || w.Do(ctx, fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{Queue: h.Queue, Take: uint32(take)}) != nil {
 			return
 		}
 	}
@@ -121,8 +120,8 @@ func (l *Leader) deliver(ctx context.Context, w *framework.Writer, c *courier, h
 	}
 	result := &fsmpb.UpdateWebhook{Queue: h.Queue, Sent: h.Sending.Index}
 	if notices := v.Sendable(h); len(notices) > 0 {
-		m := webhook.Message(notices, h.Sending.Omitted, l.svc.webUI())
-		if err := webhook.Send(ctx, l.svc.cfg.WebhookDialer, h, m, l.svc.cfg.Clock()); err != nil {
+		m := webhookMessage(notices, h.Sending.Omitted, l.svc.webUI())
+		if err := sendWebhook(ctx, l.svc.cfg.WebhookDialer, h, m, l.svc.cfg.Clock()); err != nil {
 			result.Problem = err.Error()
 		}
 	}
@@ -136,6 +135,6 @@ func (l *Leader) deliver(ctx context.Context, w *framework.Writer, c *courier, h
 		l.logger.Warn("a webhook has failed, and will be called again", "queue", h.Queue, "problem", result.Problem)
 	}
 	if result.Problem == "" || result.Problem != h.Problem {
-		_ = w.Do(ctx, fsm.NumberUpdateWebhook, result) // otherwise, the message is sent again
+		_ = w.Do(ctx, fsmpb.NumberUpdateWebhook, result) // otherwise, the message is sent again
 	}
 }

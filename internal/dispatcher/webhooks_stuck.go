@@ -38,7 +38,7 @@ func (l *Leader) reportStuckJobs(ctx context.Context, w *framework.Writer) {
 			current[n.Subject] = previous[n.Subject] + 1
 			h := v.WebhookFor(n.Queue)
 			_, reported := slices.BinarySearch(h.GetStuck(), n.Subject)
-			if !reported && current[n.Subject] >= stuckDriverChecks && (n.Kind != fsm.NoticeAppStuck || current[n.Subject] >= stuckAppChecks) {
+			if !reported && current[n.Subject] >= stuckDriverChecks && (n.Kind != fsmpb.NoticeAppStuck || current[n.Subject] >= stuckAppChecks) {
 				found[h] = append(found[h], n)
 			}
 		}
@@ -48,7 +48,7 @@ func (l *Leader) reportStuckJobs(ctx context.Context, w *framework.Writer) {
 				return previous == nil || previous[id]+current[id] > 0 || !l.Status().Subscribed
 			})
 			if len(found[h])+len(unstuck) > 0 {
-				_ = w.Do(ctx, fsm.NumberUpdateWebhook, &fsmpb.UpdateWebhook{ // the next check tries again
+				_ = w.Do(ctx, fsmpb.NumberUpdateWebhook, &fsmpb.UpdateWebhook{ // the next check tries again
 					Queue: h.Queue, Stuck: found[h][:min(len(found[h]), maxStuckPerEntry)], Unstuck: unstuck[:min(len(unstuck), maxStuckPerEntry)],
 				})
 			}
@@ -65,7 +65,7 @@ func (l *Leader) stuckJobs(ctx context.Context, v *fsm.View) (notices []*fsm.Not
 	}
 	for _, d := range slices.Concat(slices.Collect(v.Active), slices.Collect(v.Waiting), slices.Collect(v.Retrying)) {
 		if cause := criteria.Cause(v, d); cause != "" && !v.HeldByPause(d) {
-			notices = append(notices, d.Notice(fsm.NoticeDriverStuck, cause))
+			notices = append(notices, d.Notice(fsmpb.NoticeDriverStuck, cause))
 		}
 	}
 	for a := range v.Apps {
@@ -75,7 +75,7 @@ func (l *Leader) stuckJobs(ctx context.Context, v *fsm.View) (notices []*fsm.Not
 			continue
 		}
 		if p, err := cfg.ExplainApp(a.ID); err == nil && p.Reason != "" {
-			notices = append(notices, a.Notice(fsm.NoticeAppStuck, "it has waited for an executor for five minutes"))
+			notices = append(notices, a.Notice(fsmpb.NoticeAppStuck, "it has waited for an executor for five minutes"))
 		}
 	}
 	return notices

@@ -2,6 +2,8 @@
 // new name also needs a sync of the directory that holds it.
 //
 // All syncs go through this package, so that tests can put a directory on a simulated disk; see Device.
+//
+// [CheckBoltFile] and [RecoverBolt] detect bbolt files that have been damaged all the same.
 package durable
 
 import (

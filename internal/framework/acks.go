@@ -33,7 +33,7 @@ type ackSender struct {
 
 	mu       sync.Mutex   // guards the fields below; never held during a call to Mesos
 	progress sync.Cond    // broadcast when the queue has shrunk, or a worker has exited
-	workers  int          // goroutines that are running send
+	workers  int          // goroutines in runWorker
 	queue    []ack        // empty unless there are maxConcurrentAcks workers
 	queued   map[ack]bool // the elements of queue
 }

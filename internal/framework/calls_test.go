@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -224,7 +225,7 @@ func TestATaskThatReturnsRightAfterItsEndIsKilledUntilItStops(t *testing.T) {
 			r.launch(0)
 		}, func(r *rig) {
 			m := r.subscribe()
-			r.write(r.cfg.Record.StatusCommand([]*fsm.Status{{TaskId: "0", State: int32(fsm.TaskUnreachable)}}))
+			r.write(r.cfg.Record.StatusCommand([]*fsm.Status{{TaskId: "0", State: int32(fsmpb.TaskUnreachable)}}))
 			m.Update("0", "agent", mesos.TASK_RUNNING)
 			pass(5 * time.Second)
 			r.want("killed", r.seconds("KILL", "0"), "[0 1 3]")

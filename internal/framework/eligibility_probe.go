@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -96,7 +96,7 @@ var probeCache sync.Map
 
 // probeResult is an entry of probeCache.
 type probeResult struct {
-	mu        longlock.Mutex // guards the other fields; held during the probe, so that other callers wait for its result
+	mu        syncutil.Mutex // guards the other fields; held during the probe, so that other callers wait for its result
 	shareable bool           // leaders and err may be shared
 	leaders   map[string]string
 	err       error

@@ -150,6 +150,7 @@ func TimingWithDefaults(t Timing) Timing {
 // The names that are passed to Config.Failpoint. Each is a point at which a crash leaves Mesos and the log out of step.
 const (
 	FailSubscribed      = "subscribed"       // Mesos knows the framework, but the subscription is not committed
+	FailTotalsCommitted = "totals-committed" // the leader has seen an application's new totals, but not acted yet
 	FailIntentCommitted = "intent-committed" // before ACCEPT
 	FailAccepted        = "accepted"         // after ACCEPT, before any status
 	FailStatusReceived  = "status-received"  // before the status is committed

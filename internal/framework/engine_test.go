@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -30,7 +30,7 @@ type rig struct {
 	log    *fake.Log
 	cfg    framework.Config
 	began  time.Time
-	tasks  progress.Tasks
+	tasks  syncutil.Tasks
 	refuse func(fake.Call) error // may be nil
 	err    error                 // why Mesos is not reached
 
@@ -60,8 +60,9 @@ func run(t *testing.T, tune func(*rig), test func(*rig)) {
 			},
 			Clock: time.Now, Logger: slog.New(slog.DiscardHandler), Metrics: metrics,
 		}
-		r.write(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, FrameworkId: "fw", Totals: []*fsm.ProfileTotal{{Total: 100}}})
-		r.write(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: app, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}})
+		r.write(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, FrameworkId: "fw", Totals: []*fsm.ProfileTotal{{Total: 100}}})
+		r.write(fsmpb.NumberAppFrameworkEvent,
+			&fsmpb.AppFrameworkEvent{AppId: app, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}})
 		if tune != nil {
 			tune(r)
 		}
@@ -91,7 +92,7 @@ func (r *rig) newMesos(id string, gate func(context.Context) error) (framework.M
 var errGone = errors.New("no master answers")
 
 // write commits a client's command.
-func (r *rig) write(n fsm.Number, body proto.Message) {
+func (r *rig) write(n fsmpb.Number, body proto.Message) {
 	r.t.Helper()
 	w := framework.Writer{Log: r.log, Term: 1, Clock: time.Now}
 	res, err := w.Write(r.t.Context(), n, body)
@@ -105,12 +106,13 @@ func (r *rig) write(n fsm.Number, body proto.Message) {
 
 // launch creates a task in the state LAUNCHING.
 func (r *rig) launch(number uint64) string {
-	r.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{Number: number, AgentId: "agent"}}})
+	r.write(fsmpb.NumberLaunchExecutors,
+		&fsmpb.LaunchExecutors{AppId: app, Launches: []*fsmpb.ExecutorLaunch{{Number: number, AgentId: "agent"}}})
 	return fmt.Sprint(number)
 }
 
 func (r *rig) kill(task string) {
-	r.write(fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: app, TaskIds: []string{task}})
+	r.write(fsmpb.NumberKillExecutors, &fsmpb.KillExecutors{AppId: app, TaskIds: []string{task}})
 }
 
 // seconds returns the times of the calls with this name about a task; ""
@@ -168,11 +170,11 @@ func (r appRecord) Framework() fsm.Framework {
 	return a.Framework
 }
 func (appRecord) Unused() bool { return false }
-func (appRecord) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
-	return fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: app, Event: e}
+func (appRecord) EventCommand(e *fsmpb.FrameworkEvent) (fsmpb.Number, proto.Message) {
+	return fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: app, Event: e}
 }
-func (appRecord) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
-	return fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: app, Statuses: all}
+func (appRecord) StatusCommand(all []*fsm.Status) (fsmpb.Number, proto.Message) {
+	return fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: app, Statuses: all}
 }
 func (r appRecord) Task(id string) framework.Task {
 	e, found := r.state.Executor(app, id)

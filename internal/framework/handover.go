@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -53,7 +53,7 @@ func (h *Handover) Try(ctx context.Context, reason error) bool {
 	probeCtx, cancelProbe := context.WithTimeout(ctx, probeTimeout)
 	defer cancelProbe()
 	// Another leader would not help if this node can subscribe after all, or if Mesos would refuse every node.
-	err := progress.Run(probeCtx, "the check whether it can use Mesos", h.Check)
+	err := syncutil.RunWatched(probeCtx, "the check whether it can use Mesos", h.Check)
 	if err == nil || errors.Is(err, errAllNodesRefused) || ctx.Err() != nil {
 		return false
 	}

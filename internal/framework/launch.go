@@ -8,6 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -76,8 +77,8 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 // droppedStatus returns the status that records a task whose ACCEPT had no effect.
 func (s *Session) droppedStatus(task, agentID string, reason error) *fsm.Status {
 	return &fsm.Status{
-		TaskId: task, State: int32(fsm.TaskDropped), AgentId: agentID,
-		Message:   fsm.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
+		TaskId: task, State: int32(fsmpb.TaskDropped), AgentId: agentID,
+		Message:   fsmpb.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
 		Timestamp: float64(s.engine.cfg.Clock().UnixMilli()) / 1000,
 	}
 }

@@ -29,7 +29,7 @@ type offerState struct {
 	declined map[time.Duration][]string // IDs whose DECLINE has not been sent yet, by refusal duration
 
 	wantRevive bool      // offers that Mesos withholds may be useful
-	filtered   bool      // Mesos may have filters, other than those of DeclineUnusable
+	filtered   bool      // Mesos may withhold offers, other than because of DeclineUnusable
 	suppressed bool      // Mesos sends no offers until the next REVIVE
 	revivedAt  time.Time // time of the last REVIVE
 	reviveAt   time.Time // when to set wantRevive; see Session.ReviveIn
@@ -211,5 +211,6 @@ func (s *Session) suppress(ctx context.Context, now time.Time) {
 		s.WakeIn(cfg.SuppressAfter)
 		return
 	}
-	o.suppressed = true
+	// An offer that is already on its way will clear suppressed, and the next Revive must still send REVIVE.
+	o.suppressed, o.filtered = true, true
 }

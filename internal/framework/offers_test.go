@@ -54,6 +54,40 @@ func TestOffersAreRevivedAtTheFirstDemandOfASubscription(t *testing.T) {
 	})
 }
 
+// wantingAfterAnOffer is a policy that has no demand, except in its first step and from its first offer on. It cannot use that offer.
+type wantingAfterAnOffer struct {
+	idle
+	session *framework.Session
+	began   bool
+}
+
+func (w *wantingAfterAnOffer) Place(context.Context) (framework.Demand, error) {
+	if offers := w.session.Offers(); len(offers) > 0 {
+		w.session.DeclineUnusable(time.Hour, framework.OfferIDs(offers)...)
+		w.session.Revive()
+	}
+	if w.began && w.session.OffersReceived() == 0 {
+		return framework.DemandNone, nil
+	}
+	w.began = true
+	return framework.DemandNow, nil
+}
+
+func TestAnOfferThatCrossesTheSuppressionDoesNotEndIt(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.SuppressAfter = 5 * time.Second
+		r.cfg.NewPolicy = func(s *framework.Session) framework.Policy { return &wantingAfterAnOffer{session: s} }
+	}, func(r *rig) {
+		m := r.subscribe()
+		r.launch(0) // causes a step without demand
+		pass(6 * time.Second)
+		r.want("suppressed", r.seconds("SUPPRESS", ""), "[5]")
+		m.Offer(anOffer()) // sent before Mesos read the SUPPRESS
+		pass(time.Minute)
+		r.want("revived", r.seconds("REVIVE", ""), "[0 6]")
+	})
+}
+
 func TestDeclinedOffersAreRevivedWhenTheyBecomeUseful(t *testing.T) {
 	run(t, func(r *rig) {
 		r.cfg.Timing = framework.TimingWithDefaults(framework.Timing{})

@@ -87,7 +87,7 @@ func (l *leadership) yield(ctx context.Context, other *otherOwnerError) {
 	cfg := &l.engine.cfg
 	cfg.Logger.Error(other.advice(), "framework", other.framework)
 	// For the dispatcher's framework, this command also retires the cluster.
-	l.writeWithRetry(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
+	l.writeWithRetry(ctx, fsmpb.NumberSetOwner, &fsmpb.SetOwner{
 		AppId: cfg.AppID, FrameworkId: other.framework, Generation: other.owner.generation,
 		YieldTo: other.owner.cluster, Message: other.advice(),
 	})
@@ -95,7 +95,7 @@ func (l *leadership) yield(ctx context.Context, other *otherOwnerError) {
 
 // writeWithRetry writes a command until the log has committed it or ctx is done. A rejection by the state machine is
 // not retried.
-func (l *leadership) writeWithRetry(ctx context.Context, n fsm.Number, command proto.Message) {
+func (l *leadership) writeWithRetry(ctx context.Context, n fsmpb.Number, command proto.Message) {
 	for {
 		if _, err := l.writer.Write(ctx, n, command); err == nil || !retry.Sleep(ctx, retryDelay) {
 			return

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
@@ -64,13 +64,13 @@ var errChallenged = errors.New(frameworkid.OwnerCheckMessage)
 // The fields that they share are atomic.
 type ownerCheck struct {
 	cfg         *Config
-	lastRequest atomic.Pointer[subscribeRequest]     // what beforeSubscribing has chosen last
-	master      atomic.Pointer[frameworklist.Master] // what beforeSubscribing was given last; nil before its first call
-	hiddenSince time.Time                            // when the master first hid its frameworks; see withRetries
-	splitSince  time.Time                            // when the current run of errRunsElsewhere began; see findIncumbent
-	gaveUp      atomic.Pointer[time.Time]            // when the check went on unanswered, unless a subscription has followed
-	displaced   atomic.Int32                         // how many unconfirmed subscriptions in a row another scheduler has ended
-	challenged  atomic.Bool                          // the last subscription that Mesos accepted was a challenge
+	lastRequest atomic.Pointer[subscribeRequest] // what beforeSubscribing has chosen last
+	master      atomic.Pointer[mesosapi.Master]  // what beforeSubscribing was given last; nil before its first call
+	hiddenSince time.Time                        // when the master first hid its frameworks; see withRetries
+	splitSince  time.Time                        // when the current run of errRunsElsewhere began; see findIncumbent
+	gaveUp      atomic.Pointer[time.Time]        // when the check went on unanswered, unless a subscription has followed
+	displaced   atomic.Int32                     // how many unconfirmed subscriptions in a row another scheduler has ended
+	challenged  atomic.Bool                      // the last subscription that Mesos accepted was a challenge
 }
 
 // subscribeRequest is what the labels of a SUBSCRIBE have asserted.
@@ -83,10 +83,10 @@ type subscribeRequest struct {
 	unconfirmed bool
 }
 
-// beforeSubscribing is the frameworklist.Hook that the scheduler client calls before each SUBSCRIBE. It returns the
+// beforeSubscribing is the mesosapi.Hook that the scheduler client calls before each SUBSCRIBE. It returns the
 // labels to subscribe with, or an *otherOwnerError if the cluster must yield. It may block for a grace period, and
 // while the master is slow.
-func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
+func (o *ownerCheck) beforeSubscribing(ctx context.Context, m mesosapi.Master) ([]mesosapi.Label, error) {
 	o.master.Store(new(m))
 	if err := o.awaitParent(ctx); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		inc, err = o.awaitIncumbent(ctx, m, self, fw)
 	}
 	answered := err == nil
-	if !answered && (!errors.Is(err, frameworklist.ErrUnanswered) || o.needsAnswer()) {
+	if !answered && (!errors.Is(err, mesosapi.ErrUnanswered) || o.needsAnswer()) {
 		return nil, err
 	}
 	if !answered && !o.hasJustGivenUp() {
@@ -118,7 +118,7 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		return nil, &otherOwnerError{fw.ID, inc}
 	case challenge:
 		o.lastRequest.Store(&subscribeRequest{challenge: true})
-		return append(ownerLabels(inc.cluster, inc.generation), frameworklist.Label{Key: challengeLabel, Value: self.cluster}), nil
+		return append(ownerLabels(inc.cluster, inc.generation), mesosapi.Label{Key: challengeLabel, Value: self.cluster}), nil
 	}
 	request, labels := o.takeoverRequest(self, inc, answered)
 	o.lastRequest.Store(request)
@@ -127,7 +127,7 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 
 // takeoverRequest returns the request and the labels with which the cluster subscribes in place of inc. answered says
 // whether Mesos has named the incumbent.
-func (o *ownerCheck) takeoverRequest(self contender, inc incumbent, answered bool) (*subscribeRequest, []frameworklist.Label) {
+func (o *ownerCheck) takeoverRequest(self contender, inc incumbent, answered bool) (*subscribeRequest, []mesosapi.Label) {
 	fw := o.cfg.Record.Framework() // an operator may have confirmed the ownership meanwhile
 	if fw.Owner.Pending {          // an application from a backup is in as much doubt as its cluster
 		answered = answered && !o.cfg.parent().Owner.Unconfirmed
@@ -135,16 +135,16 @@ func (o *ownerCheck) takeoverRequest(self contender, inc incumbent, answered boo
 		answered = answered || o.cfg.Record.Unused()
 	}
 	request := &subscribeRequest{ownership: self.nextOwnership(fw, inc), unconfirmed: self.needsConfirmation(fw, inc, answered)}
-	var labels []frameworklist.Label
+	var labels []mesosapi.Label
 	if request.unconfirmed {
 		request.ownership = fw.Owner
 		request.ownership.Generation, request.ownership.Unconfirmed = max(fw.Owner.Generation, inc.generation), true
 		// The label also tells the next leader, if this one dies before it has committed the ownership.
-		labels = append(labels, frameworklist.Label{Key: unconfirmedLabel, Value: strconv.FormatBool(fw.Owner.Pending)})
+		labels = append(labels, mesosapi.Label{Key: unconfirmedLabel, Value: strconv.FormatBool(fw.Owner.Pending)})
 	}
 	labels = append(labels, ownerLabels(self.cluster, request.ownership.Generation)...)
 	if origin := o.cfg.origin(); origin != "" {
-		labels = append(labels, frameworklist.Label{Key: originLabel, Value: origin})
+		labels = append(labels, mesosapi.Label{Key: originLabel, Value: origin})
 	}
 	return request, labels
 }
@@ -182,14 +182,14 @@ func (o *ownerCheck) isAsking() bool {
 
 // withRetries returns m with calls that are retried while a proxy gives up on a slow master. If mayBeCopy is set, they
 // are also retried while the master hides its frameworks temporarily, until reconnectGrace after that first happened.
-// frameworklist.Find treats a hidden framework as unlabeled, which such a cluster should not accept at the first failure.
-func (o *ownerCheck) withRetries(m frameworklist.Master, mayBeCopy bool) frameworklist.Master {
+// mesosapi.FindFramework treats a hidden framework as unlabeled, which such a cluster should not accept at the first failure.
+func (o *ownerCheck) withRetries(m mesosapi.Master, mayBeCopy bool) mesosapi.Master {
 	call := m.Call
 	m.Call = func(ctx context.Context, master, path string, body []byte, response any) error {
 		for {
 			err := call(ctx, master, path, body, response)
-			again := errors.Is(err, frameworklist.ErrUnanswered)
-			if mayBeCopy && errors.Is(err, frameworklist.ErrTemporarilyHidden) {
+			again := errors.Is(err, mesosapi.ErrUnanswered)
+			if mayBeCopy && errors.Is(err, mesosapi.ErrFrameworkTemporarilyHidden) {
 				o.hiddenSince = cmp.Or(o.hiddenSince, time.Now())
 				again = time.Since(o.hiddenSince) < reconnectGrace
 			}
@@ -201,12 +201,12 @@ func (o *ownerCheck) withRetries(m frameworklist.Master, mayBeCopy bool) framewo
 	return m
 }
 
-// awaitIncumbent is findIncumbent with a timeout, after which it returns frameworklist.ErrUnanswered. The timeout can
+// awaitIncumbent is findIncumbent with a timeout, after which it returns mesosapi.ErrUnanswered. The timeout can
 // shrink during the wait.
-func (o *ownerCheck) awaitIncumbent(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) (incumbent, error) {
+func (o *ownerCheck) awaitIncumbent(ctx context.Context, m mesosapi.Master, self contender, fw fsm.Framework) (incumbent, error) {
 	// The question that was given up may still block the master. Asking again would keep every SUBSCRIBE from getting through.
 	if o.hasJustGivenUp() {
-		return incumbent{}, frameworklist.ErrUnanswered
+		return incumbent{}, mesosapi.ErrUnanswered
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var timer sync.WaitGroup
@@ -221,7 +221,7 @@ func (o *ownerCheck) awaitIncumbent(ctx context.Context, m frameworklist.Master,
 		for time.Since(began) < o.answerTimeout() && ctx.Err() == nil {
 			retry.Sleep(ctx, retryDelay)
 		}
-		cancel(frameworklist.ErrUnanswered)
+		cancel(mesosapi.ErrUnanswered)
 	})
 	inc, err := o.findIncumbent(ctx, m, self, fw)
 	if inc.cluster == "" && !errors.Is(err, ErrOtherOwner) && ctx.Err() != nil {
@@ -268,25 +268,25 @@ func (o *ownerCheck) awaitParent(ctx context.Context) error {
 // findIncumbent asks the master m which cluster has subscribed as the framework last. If m does not know the framework,
 // the result is zero, unless the framework turns out to be alive under a later ID or at another Mesos. Both cases
 // return an error.
-func (o *ownerCheck) findIncumbent(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) (incumbent, error) {
+func (o *ownerCheck) findIncumbent(ctx context.Context, m mesosapi.Master, self contender, fw fsm.Framework) (incumbent, error) {
 	splitSince := cmp.Or(o.splitSince, time.Now())
 	o.splitSince = time.Time{}
 	// Ask the cheaper source first. The details include all tasks, of which the dispatcher's framework has thousands.
 	// The list includes all frameworks, of which an application can be one of a thousand.
-	sources := []frameworklist.Source{m.FromDetails, m.FromList}
+	sources := []mesosapi.FrameworkSource{m.FromDetails, m.FromList}
 	switch {
 	case o.cfg.AppID == "":
 		slices.Reverse(sources)
 	case !fw.Owner.Pending && (fw.State == fsm.FrameworkNew || o.cfg.parent().ID != ""):
 		sources = sources[:1] // only the details
 	}
-	found, err := frameworklist.Find(ctx, fw.ID, sources...)
+	found, err := mesosapi.FindFramework(ctx, fw.ID, sources...)
 	if err != nil {
 		return incumbent{}, fmt.Errorf("find out which cluster owns the framework: %w", err)
 	}
 	// Since the backup, the original cluster may have restarted the application under a new framework ID.
 	if origin := o.cfg.origin(); found.ID == "" && fw.Owner.Pending && origin != "" {
-		successor, err := frameworklist.Find(ctx, origin, m.ByLabel(originLabel))
+		successor, err := mesosapi.FindFramework(ctx, origin, m.ByLabel(originLabel))
 		if err != nil {
 			return incumbent{}, fmt.Errorf("look for a later framework of the application: %w", err)
 		}
@@ -320,7 +320,7 @@ func (o *ownerCheck) findIncumbent(ctx context.Context, m frameworklist.Master, 
 // subscription. m may belong to another Mesos, on which the cluster would run its work a second time. So
 // checkLastMaster asks the last master, and returns an error if another cluster is connected there, or if tasks are
 // still running there. A last master that does not respond is taken to be gone.
-func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) error {
+func (o *ownerCheck) checkLastMaster(ctx context.Context, m mesosapi.Master, self contender, fw fsm.Framework) error {
 	hasLiveTasks := false
 	o.cfg.Record.VisitLiveTasks(func(Task) bool {
 		hasLiveTasks = true
@@ -336,7 +336,7 @@ func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master
 		defer cancel()
 	}
 	m.URL = fw.Master
-	found, _ := frameworklist.Find(ctx, fw.ID, m.FromDetails, m.FromList) // that master may be gone for good
+	found, _ := mesosapi.FindFramework(ctx, fw.ID, m.FromDetails, m.FromList) // that master may be gone for good
 	switch inc := incumbentOf(found); {
 	case slices.Contains(self.replaces, inc.cluster) && inc.cluster != "": // this cluster replaces that one
 	case inc.connected && inc.cluster != self.cluster:
@@ -365,7 +365,7 @@ func (o *ownerCheck) onSubscribed(ctx context.Context, w *Writer) error {
 	if sent.ownership == fw.Owner || fw.State == fsm.FrameworkTornDown {
 		return nil
 	}
-	return w.Do(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
+	return w.Do(ctx, fsmpb.NumberSetOwner, &fsmpb.SetOwner{
 		AppId: o.cfg.AppID, FrameworkId: fw.ID, Generation: sent.ownership.Generation, Replaces: sent.ownership.Replaces,
 		Unconfirmed: sent.ownership.Unconfirmed,
 	})

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -37,8 +37,8 @@ func (r idleRecord) Framework() fsm.Framework     { return r.fw }
 func (idleRecord) VisitLiveTasks(func(Task) bool) {}
 
 // replying is a master that sends these replies, and then knows nothing.
-func replying(replies ...string) frameworklist.Master {
-	return frameworklist.Master{Call: func(_ context.Context, _, _ string, _ []byte, into any) error {
+func replying(replies ...string) mesosapi.Master {
+	return mesosapi.Master{Call: func(_ context.Context, _, _ string, _ []byte, into any) error {
 		if len(replies) == 0 {
 			return nil
 		}
@@ -49,8 +49,8 @@ func replying(replies ...string) frameworklist.Master {
 }
 
 func connectedAs(cluster string) string {
-	fw := frameworklist.Framework{ID: "fw", Connected: true, Labels: ownerLabels(cluster, 0)}
-	reply, _ := json.Marshal(map[string][]frameworklist.Framework{"frameworks": {fw}})
+	fw := mesosapi.Framework{ID: "fw", Connected: true, Labels: ownerLabels(cluster, 0)}
+	reply, _ := json.Marshal(map[string][]mesosapi.Framework{"frameworks": {fw}})
 	return string(reply)
 }
 
@@ -91,7 +91,7 @@ func TestWhenARestoredApplicationMaySubscribeAtANewMaster(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			_, err := check.beforeSubscribing(ctx, frameworklist.Master{Call: call})
+			_, err := check.beforeSubscribing(ctx, mesosapi.Master{Call: call})
 			got := "waits"
 			if errors.Is(err, ErrOtherOwner) {
 				got = "yields"
@@ -115,17 +115,17 @@ func TestATeardownIsAdvisedOnlyIfNoElectionExplainsTheTasksAtTheLastMaster(t *te
 	synctest.Test(t, func(t *testing.T) {
 		fw := fsm.Framework{ID: "fw", Master: "last"}
 		check := ownerCheck{cfg: &Config{Log: logOfSelf{}, Record: busyRecord{idleRecord{fw: fw}}}}
-		find := func(own frameworklist.Master) error {
+		find := func(own mesosapi.Master) error {
 			call := func(ctx context.Context, master, path string, body []byte, into any) error {
 				if master == "last" {
 					return json.Unmarshal([]byte(running), into)
 				}
 				return own.Call(ctx, master, path, body, into)
 			}
-			_, err := check.findIncumbent(t.Context(), frameworklist.Master{Call: call}, check.contender(fw), fw)
+			_, err := check.findIncumbent(t.Context(), mesosapi.Master{Call: call}, check.contender(fw), fw)
 			return err
 		}
-		waitsWithoutAdvice := func(own frameworklist.Master) {
+		waitsWithoutAdvice := func(own mesosapi.Master) {
 			t.Helper()
 			err := find(own)
 			assert.ErrorIs(t, "the finding", err, errRunsElsewhere)
@@ -138,7 +138,7 @@ func TestATeardownIsAdvisedOnlyIfNoElectionExplainsTheTasksAtTheLastMaster(t *te
 			assert.NoError(t, find(replying("{}", "{}", running))) // an agent has returned between the questions
 			time.Sleep(time.Hour)
 		}
-		hiding := frameworklist.Master{Call: func(context.Context, string, string, []byte, any) error { return frameworklist.ErrHidden }}
+		hiding := mesosapi.Master{Call: func(context.Context, string, string, []byte, any) error { return mesosapi.ErrFrameworkHidden }}
 		for range 2 {
 			waitsWithoutAdvice(hiding)
 			time.Sleep(time.Hour)
@@ -150,7 +150,7 @@ func TestATeardownIsAdvisedOnlyIfNoElectionExplainsTheTasksAtTheLastMaster(t *te
 }
 
 func TestAFrameworkIsNotTornDownWhileAnotherClusterMayOwnIt(t *testing.T) {
-	hook := frameworklist.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))
+	hook := mesosapi.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))
 	for reply, allowed := range map[string]bool{"{}": true, connectedAs("self"): true, connectedAs("other"): false, "no answer": false} {
 		if _, err := hook(t.Context(), replying("{}", reply)); (err == nil) != allowed {
 			t.Errorf("the reply %s gives %v", reply, err)
@@ -194,12 +194,12 @@ func TestADeferredAcknowledgmentSparesTheEndOfAnotherClustersTask(t *testing.T) 
 
 func TestAFrameworkIsNotTornDownAgainWhileItsOwnerIsInDoubt(t *testing.T) {
 	guard := func(reply string) error {
-		_, err := frameworklist.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))(t.Context(), replying("{}", reply))
+		_, err := mesosapi.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))(t.Context(), replying("{}", reply))
 		return err
 	}
 	assert.NoError(t, guard(connectedAs("self")))
-	labels := append(ownerLabels("self", 0), frameworklist.Label{Key: unconfirmedLabel, Value: "false"})
-	reply := assert.Must(json.Marshal(map[string][]frameworklist.Framework{"frameworks": {{ID: "fw", Labels: labels}}}))
+	labels := append(ownerLabels("self", 0), mesosapi.Label{Key: unconfirmedLabel, Value: "false"})
+	reply := assert.Must(json.Marshal(map[string][]mesosapi.Framework{"frameworks": {{ID: "fw", Labels: labels}}}))
 	assert.ErrorContains(t, guard(string(reply)), "without knowing the framework's owner")
 }
 
@@ -212,7 +212,7 @@ type recordOfUse struct {
 func (r recordOfUse) Unused() bool { return r.unused }
 
 func TestOnlyAnUnusedIDNeedsNoConfirmationAfterASilentMaster(t *testing.T) {
-	silent := frameworklist.Master{Call: func(context.Context, string, string, []byte, any) error { return frameworklist.ErrUnanswered }}
+	silent := mesosapi.Master{Call: func(context.Context, string, string, []byte, any) error { return mesosapi.ErrUnanswered }}
 	for _, c := range []struct{ unused, restored, unconfirmed bool }{{true, false, false}, {false, false, true}, {true, true, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			fw := fsm.Framework{ID: "fw", State: fsm.FrameworkDisconnected, Owner: fsm.Ownership{Pending: c.restored}}
@@ -222,7 +222,7 @@ func TestOnlyAnUnusedIDNeedsNoConfirmationAfterASilentMaster(t *testing.T) {
 			labels, err := check.beforeSubscribing(t.Context(), silent)
 			assert.NoError(t, err)
 			assert.Equal(t, fmt.Sprintf("%+v: unconfirmed", c), check.isUnconfirmed(), c.unconfirmed)
-			inc := incumbentOf(frameworklist.Framework{Labels: labels})
+			inc := incumbentOf(mesosapi.Framework{Labels: labels})
 			assert.Equal(t, fmt.Sprintf("%+v: its labels", c), [2]bool{inc.unconfirmed, inc.mayBeCopy}, [2]bool{c.unconfirmed, c.restored})
 		})
 	}
@@ -240,7 +240,7 @@ func TestARestoredApplicationYieldsOnlyToTheLiveSuccessorOfARival(t *testing.T) 
 				Log: logOfSelf{}, Record: idleRecord{fw: fw}, AppID: "app", Logger: slog.New(slog.DiscardHandler),
 				Origin: func() string { return "origin" },
 			}}
-			labels := assert.Must(json.Marshal(append(ownerLabels(c.cluster, 0), frameworklist.Label{Key: originLabel, Value: "origin"})))
+			labels := assert.Must(json.Marshal(append(ownerLabels(c.cluster, 0), mesosapi.Label{Key: originLabel, Value: "origin"})))
 			list := fmt.Sprintf(`{"get_frameworks":{"frameworks":[{"connected":%t,`+
 				`"framework_info":{"id":{"value":"later"},"labels":{"labels":%s}}}]}}`, c.connected, labels)
 			_, err := check.beforeSubscribing(t.Context(), replying("{}", "{}", list))

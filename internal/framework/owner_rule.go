@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -55,13 +56,13 @@ type incumbent struct {
 }
 
 // incumbentOf reads the incumbent from a framework's labels. Malformed labels count as missing.
-func incumbentOf(f frameworklist.Framework) incumbent {
+func incumbentOf(f mesosapi.Framework) incumbent {
 	// 63 bits, so that raising the generation cannot overflow.
 	generation, err := strconv.ParseUint(f.Label(generationLabel), 10, 63)
 	if err != nil || !clusterIDPattern.MatchString(f.Label(clusterLabel)) {
 		return incumbent{}
 	}
-	inc := incumbent{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
+	inc := incumbent{cluster: f.Label(clusterLabel), generation: generation, host: fsmpb.Clip(f.Hostname, 255)}
 	inc.connected, inc.grace = f.Connected, failoverGrace
 	inc.unconfirmed, inc.mayBeCopy = f.Label(unconfirmedLabel) != "", f.Label(unconfirmedLabel) == "true"
 	// The incumbent has lost its connection through no fault of its own, to a new master or to a challenge.
@@ -155,8 +156,8 @@ func (c contender) nextOwnership(fw fsm.Framework, inc incumbent) fsm.Ownership 
 }
 
 // ownerLabels returns the labels that name a cluster as a framework's owner.
-func ownerLabels(cluster string, generation uint64) []frameworklist.Label {
-	return []frameworklist.Label{{Key: clusterLabel, Value: cluster}, {Key: generationLabel, Value: strconv.FormatUint(generation, 10)}}
+func ownerLabels(cluster string, generation uint64) []mesosapi.Label {
+	return []mesosapi.Label{{Key: clusterLabel, Value: cluster}, {Key: generationLabel, Value: strconv.FormatUint(generation, 10)}}
 }
 
 // statusLog is a Log that knows its cluster. With any other Log, the owner check is off and frameworks have no labels.

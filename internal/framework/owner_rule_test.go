@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -62,8 +62,8 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 
 func TestMalformedLabelsCountAsMissing(t *testing.T) {
 	for _, labels := range [][2]string{{"A", ""}, {"A", "-1"}, {"A", "18446744073709551615"}, {"", "1"}, {"A\x1b[2J", "1"}} {
-		f := frameworklist.Framework{Connected: true}
-		f.Labels = []frameworklist.Label{{Key: clusterLabel, Value: labels[0]}, {Key: generationLabel, Value: labels[1]}}
+		f := mesosapi.Framework{Connected: true}
+		f.Labels = []mesosapi.Label{{Key: clusterLabel, Value: labels[0]}, {Key: generationLabel, Value: labels[1]}}
 		if got := incumbentOf(f); got != (incumbent{}) {
 			t.Errorf("the labels %q name %v", labels, got)
 		}
@@ -72,8 +72,8 @@ func TestMalformedLabelsCountAsMissing(t *testing.T) {
 
 func TestWhenOnlyAnOperatorCanConfirmTheOwner(t *testing.T) {
 	labeled := func(cluster, wentBack string) incumbent {
-		labels := append(ownerLabels(cluster, 0), frameworklist.Label{Key: unconfirmedLabel, Value: wentBack})
-		return incumbentOf(frameworklist.Framework{Connected: true, Labels: labels})
+		labels := append(ownerLabels(cluster, 0), mesosapi.Label{Key: unconfirmedLabel, Value: wentBack})
+		return incumbentOf(mesosapi.Framework{Connected: true, Labels: labels})
 	}
 	restored, raised := fsm.Framework{Owner: fsm.Ownership{Pending: true}}, fsm.Framework{Owner: fsm.Ownership{Generation: 1}}
 	self := contender{cluster: "self", replaces: []string{"old"}}
@@ -121,10 +121,10 @@ func TestAConfirmedClusterSkipsTheGenerationsThatItCannotSee(t *testing.T) {
 }
 
 func TestAChallengersConnectionIsNotThatOfTheIncumbent(t *testing.T) {
-	f := frameworklist.Framework{Connected: true, Hostname: "host", Labels: ownerLabels("other", 3)}
+	f := mesosapi.Framework{Connected: true, Hostname: "host", Labels: ownerLabels("other", 3)}
 	want := incumbent{cluster: "other", generation: 3, connected: true, host: "host", grace: failoverGrace}
 	assert.Equal(t, "its own connection", incumbentOf(f), want)
-	f.Labels = append(f.Labels, frameworklist.Label{Key: challengeLabel, Value: "third"})
+	f.Labels = append(f.Labels, mesosapi.Label{Key: challengeLabel, Value: "third"})
 	want.connected, want.grace = false, reconnectGrace
 	assert.Equal(t, "that of a challenger", incumbentOf(f), want)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -22,13 +22,13 @@ import (
 // lookingMesos calls the hook once a minute, as a scheduler client would, and reports the first attempt that passes it.
 type lookingMesos struct {
 	framework.Mesos
-	master frameworklist.Master
+	master mesosapi.Master
 	passed func()
 }
 
 func (m lookingMesos) Run(ctx context.Context) error {
 	for {
-		_, err := frameworklist.HookOf(ctx)(ctx, m.master)
+		_, err := mesosapi.HookOf(ctx)(ctx, m.master)
 		if err == nil {
 			m.passed()
 			<-ctx.Done()
@@ -84,15 +84,15 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 					return json.Unmarshal([]byte(cmp.Or(tc.last, "{}")), into)
 				}
 				if len(tc.replies) == 0 {
-					return frameworklist.ErrHidden
+					return mesosapi.ErrFrameworkHidden
 				}
 				reply := tc.replies[0]
 				tc.replies = tc.replies[1:]
 				if reply == "blocked" {
-					return frameworklist.ErrTemporarilyHidden
+					return mesosapi.ErrFrameworkTemporarilyHidden
 				}
 				if reply == "busy" {
-					return frameworklist.ErrUnanswered
+					return mesosapi.ErrUnanswered
 				}
 				return json.Unmarshal([]byte(reply), into)
 			}
@@ -108,7 +108,7 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 				}
 				r.cfg.NewMesos = func(id string, gate func(context.Context) error) (framework.Mesos, error) {
 					m, err := r.newMesos(id, gate)
-					return lookingMesos{m, frameworklist.Master{Call: call}, func() { got = time.Since(r.began).String() }}, err
+					return lookingMesos{m, mesosapi.Master{Call: call}, func() { got = time.Since(r.began).String() }}, err
 				}
 			}, func(r *rig) {
 				time.Sleep(90 * time.Second)
@@ -137,14 +137,14 @@ func TestALeaderYieldsAlthoughTheLogFailsUntilTheOwnerIsOutOfSight(t *testing.T)
 		call := func(ctx context.Context, _, _ string, _ []byte, into any) error {
 			retry.Sleep(ctx, time.Millisecond)
 			if !failing() {
-				return frameworklist.ErrHidden
+				return mesosapi.ErrFrameworkHidden
 			}
 			return json.Unmarshal([]byte(`{"frameworks":[{"id":"fw","labels":[
 				{"key":"ha-dispatcher.cluster","value":"other"},{"key":"ha-dispatcher.generation","value":"1"}]}]}`), into)
 		}
 		r.cfg.NewMesos = func(id string, gate func(context.Context) error) (framework.Mesos, error) {
 			m := fake.NewMesos(scheduler.Framework{ID: id}, gate)
-			return lookingMesos{m, frameworklist.Master{Call: call}, func() { r.t.Error("it takes the framework") }}, nil
+			return lookingMesos{m, mesosapi.Master{Call: call}, func() { r.t.Error("it takes the framework") }}, nil
 		}
 	}, func(r *rig) {
 		pass(time.Minute)
@@ -157,7 +157,7 @@ func TestALeaderYieldsAlthoughTheLogFailsUntilTheOwnerIsOutOfSight(t *testing.T)
 func TestAYieldedApplicationCanBeStoppedWithoutMesos(t *testing.T) {
 	run(t, func(r *rig) {
 		r.log.Clocked.Store(true)
-		r.write(fsm.NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: "fw", YieldTo: "other"})
+		r.write(fsmpb.NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: "fw", YieldTo: "other"})
 		r.cfg.Stopped = func() bool { return true }
 	}, func(r *rig) {
 		pass(time.Second)

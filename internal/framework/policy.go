@@ -22,9 +22,10 @@ type Record interface {
 	// operator's consent.
 	Unused() bool
 	// EventCommand returns the command that records an event of the framework.
-	EventCommand(*fsmpb.FrameworkEvent) (fsm.Number, proto.Message)
-	// StatusCommand returns the command that records task statuses.
-	StatusCommand([]*fsm.Status) (fsm.Number, proto.Message)
+	EventCommand(*fsmpb.FrameworkEvent) (fsmpb.Number, proto.Message)
+	// StatusCommand returns the command that records task statuses. It may change or replace the slice's elements, for
+	// example to redact their messages. The session logs the messages as it leaves them.
+	StatusCommand([]*fsm.Status) (fsmpb.Number, proto.Message)
 	// Task returns the committed state of a task. An unknown task is TaskEnded.
 	Task(id string) Task
 	// VisitLiveTasks visits the tasks that have not ended until visit returns false.

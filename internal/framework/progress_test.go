@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // stuckTask checks the tasks for some seconds, and returns the name of one that has not moved meanwhile, or "".
-func stuckTask(tasks *progress.Tasks) (name string) {
+func stuckTask(tasks *syncutil.Tasks) (name string) {
 	for range 5 {
 		pass(time.Second)
 		name, _ = tasks.Check()
@@ -47,7 +47,7 @@ func TestASessionIsStuckOnlyIfItWaitsForNeitherWorkNorTheLog(t *testing.T) {
 
 func TestACheckForMesosThatIgnoresItsTimeoutIsStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var tasks progress.Tasks
+		var tasks syncutil.Tasks
 		h := framework.Handover{
 			Check: func(context.Context) error { // as if it read credentials from a frozen file system
 				<-t.Context().Done()

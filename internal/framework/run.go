@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -97,7 +97,7 @@ func (l *leadership) runSession(ctx context.Context) {
 		return
 	}
 	began := e.cfg.Clock()
-	err := progress.Run(ctx, "the engine of "+cmp.Or(e.cfg.AppID, "the dispatcher"), l.subscribe)
+	err := syncutil.RunWatched(ctx, "the engine of "+cmp.Or(e.cfg.AppID, "the dispatcher"), l.subscribe)
 	l.releaseSlot()
 	if ctx.Err() != nil {
 		return

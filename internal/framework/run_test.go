@@ -106,7 +106,7 @@ func TestALeaderRestsWhileItsClusterIsRetired(t *testing.T) {
 		r.log.Clocked.Store(true)
 		synctest.Wait()
 		for _, retired := range []bool{true, false, true} {
-			r.write(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: retired})
+			r.write(fsmpb.NumberSetRetired, &fsmpb.SetRetired{Retired: retired})
 			synctest.Wait()
 			if working.Load() == retired {
 				t.Errorf("retired: %t, working: %t", retired, working.Load())
@@ -199,7 +199,7 @@ func TestAnUnusedFrameworkStartsOverOnlyAfterARemoval(t *testing.T) {
 			r.cfg.Record = unused{appRecord{r.state}}
 		}, func(r *rig) {
 			if m := r.subscribe(); stopped {
-				r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+				r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app})
 			} else {
 				m.End <- scheduler.ErrFrameworkRemoved
 			}
@@ -213,7 +213,7 @@ func TestAnUnusedFrameworkStartsOverOnlyAfterARemoval(t *testing.T) {
 
 func TestRunReturnsWhenTheFrameworkIsOver(t *testing.T) {
 	run(t, stoppable, func(r *rig) {
-		r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app, Force: true})
+		r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app, Force: true})
 		ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 		defer cancel()
 		framework.New(r.cfg).Run(ctx, 1)

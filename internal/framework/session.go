@@ -11,8 +11,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -28,7 +28,7 @@ import (
 //     outcome of an ACCEPT is unknown, the session ends (errFence), and the next subscription makes Mesos reject
 //     that call. So a task that Mesos has reported as unknown cannot start afterward.
 //
-// A session runs as a task of package progress, so the leader gives way if a step does not end. Its waits for the log and
+// A session runs as a task of package syncutil, so the leader gives way if a step does not end. Its waits for the log and
 // for Mesos don't count, because another leader would have to wait for those too.
 //
 // What a session has learned is lost with it. The next session, on this node or another, rebuilds its pending calls
@@ -93,7 +93,7 @@ func (s *Session) run(ctx context.Context) error {
 	s.acks = newAckSender(ctx, s.mesos, s.log)
 	defer s.acks.awaitIdle()
 	g.Go(func() error {
-		if err := s.mesos.Run(frameworklist.WithHook(ctx, s.lead.owner.beforeSubscribing)); err != nil {
+		if err := s.mesos.Run(mesosapi.WithHook(ctx, s.lead.owner.beforeSubscribing)); err != nil {
 			return err
 		}
 		if s.engine.isStopped() {
@@ -163,7 +163,7 @@ func (s *Session) loop(ctx context.Context) error {
 func (s *Session) sleep(
 	ctx context.Context, events <-chan scheduler.Event, changed <-chan struct{}, due <-chan time.Time,
 ) (ev scheduler.Event, open bool) {
-	defer progress.Await(ctx)()
+	defer syncutil.Await(ctx)()
 	select {
 	case ev, open = <-events:
 		return ev, open
@@ -187,7 +187,7 @@ type Pacer interface {
 // Engine.Wake, which the coming step satisfies.
 func (s *Session) pace(ctx context.Context) {
 	if p, ok := s.mesos.(Pacer); ok {
-		resume := progress.Await(ctx)
+		resume := syncutil.Await(ctx)
 		p.Pace(ctx)
 		resume()
 	}

@@ -6,6 +6,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file converts and interprets single task statuses. updates.go takes them to the log.
@@ -13,7 +14,7 @@ import (
 // StatusOf converts a TaskStatus to its stored form. It makes the strings valid UTF-8, which Mesos does not
 // guarantee. Otherwise a status that cannot be encoded would end the session, and Mesos would resend it forever.
 func StatusOf(st *mesos.TaskStatus) *fsm.Status {
-	clip := func(s string) string { return fsm.Clip(s, maxStringBytes) }
+	clip := func(s string) string { return fsmpb.Clip(s, maxStringBytes) }
 	out := &fsm.Status{
 		TaskId: clip(st.TaskID.Value), State: int32(st.GetState()), Message: clip(st.GetMessage()),
 		AgentId: clip(st.GetAgentID().GetValue()), ExecutorId: clip(st.GetExecutorID().GetValue()),
@@ -64,5 +65,5 @@ func redactTaskInfo(st *mesos.TaskStatus) {
 // MayStillRun reports whether an ended executor may still be running on an agent that Mesos cannot reach.
 func MayStillRun(e *fsm.Executor) bool {
 	state := fsm.TaskState(e.Last.GetState())
-	return !e.Dropped && (state == fsm.TaskUnreachable || state == fsm.TaskLost || state == fsm.TaskUnknown)
+	return !e.Dropped && (state == fsmpb.TaskUnreachable || state == fsmpb.TaskLost || state == fsmpb.TaskUnknown)
 }

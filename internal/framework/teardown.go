@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -99,7 +99,7 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	clientDone := make(chan error, 1)
-	go func() { clientDone <- m.Run(frameworklist.ForTeardown(withOwnerGuard(ctx, log, id))) }()
+	go func() { clientDone <- m.Run(mesosapi.ForTeardown(withOwnerGuard(ctx, log, id))) }()
 	for events := m.Events(); ; {
 		select {
 		case event, open := <-events:
@@ -127,8 +127,8 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 // client fails with ErrOtherOwner if another cluster was the last to subscribe as the framework, whether or not it is
 // still connected. It does not subscribe either if this cluster was the last, but unconfirmed.
 func withOwnerGuard(ctx context.Context, log Log, id string) context.Context {
-	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
-		found, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
+	return mesosapi.WithHook(ctx, func(ctx context.Context, m mesosapi.Master) ([]mesosapi.Label, error) {
+		found, err := mesosapi.FindFramework(ctx, id, m.FromList, m.FromDetails)
 		if err != nil {
 			return nil, err
 		}

@@ -21,7 +21,7 @@ import (
 func TestAStoppedFrameworkIsTornDownHoweverLateMesosReturns(t *testing.T) {
 	run(t, stoppable, func(r *rig) {
 		r.launch(0)
-		r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+		r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app})
 		pass(24 * time.Hour)
 		if a, _ := r.state.App(app); a.Over() {
 			t.Fatal("it counts as over, although its task runs")
@@ -57,7 +57,7 @@ func TestATeardownWaitsForTasksAndIsRepeatedUntilMesosTakesIt(t *testing.T) {
 		}, func(r *rig) {
 			r.subscribe()
 			r.launch(0)
-			r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+			r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app})
 			pass(time.Minute)
 			r.want("teardown", r.seconds("TEARDOWN", ""), want)
 			if !r.app().Over() {
@@ -76,7 +76,7 @@ func TestOnlyARefusedAndVacantFrameworkEndsWithoutATeardown(t *testing.T) {
 			}, func(r *rig) {
 				m := <-r.sessions
 				m.End <- err
-				r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+				r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app})
 				pass(time.Second)
 				if over := r.app().Over(); over != (vacant && errors.Is(err, scheduler.ErrRefused)) {
 					t.Errorf("%v, vacant: %t, over: %t", err, vacant, over)
@@ -90,7 +90,7 @@ func TestAForcedEndTearsDownOnlyIfMesosRespondsInTime(t *testing.T) {
 	for delay, want := range map[time.Duration]string{time.Second: "[1]", time.Minute: "[]"} {
 		run(t, stoppable, func(r *rig) {
 			m := <-r.sessions
-			r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app, Force: true})
+			r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app, Force: true})
 			pass(delay)
 			m.Subscribe()
 			<-m.Ended
@@ -115,7 +115,7 @@ func TestARepeatedTeardownSucceedsOnlyIfTheFrameworkIsGone(t *testing.T) {
 
 func TestAnExecutorMayStillRunUnlessMesosKnowsItsEnd(t *testing.T) {
 	for state, want := range map[fsm.TaskState]bool{
-		fsm.TaskLost: true, fsm.TaskUnknown: true, fsm.TaskUnreachable: true, fsm.TaskKilled: false,
+		fsmpb.TaskLost: true, fsmpb.TaskUnknown: true, fsmpb.TaskUnreachable: true, fsmpb.TaskKilled: false,
 	} {
 		e := &fsm.Executor{Last: &fsm.Status{State: int32(state)}}
 		assert.Equal(t, fmt.Sprint("it may run after ", state), framework.MayStillRun(e), want)
@@ -127,7 +127,7 @@ func TestAnExecutorMayStillRunUnlessMesosKnowsItsEnd(t *testing.T) {
 func TestARefusedFrameworkThatCannotTellWhatRunsDoesNotEnd(t *testing.T) {
 	run(t, stoppable, func(r *rig) {
 		(<-r.sessions).End <- scheduler.ErrRefused
-		r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+		r.write(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: app})
 		pass(time.Second)
 		assert.Equal(t, "it has ended", r.app().Over(), false)
 	})

@@ -157,14 +157,15 @@ func (s *Session) commitBatch(ctx context.Context, batch []update) error {
 		return err
 	}
 	for i, u := range batch {
-		s.onCommitted(u.received, r.Statuses[i])
+		s.onCommitted(u.received, statuses[i].Message, r.Statuses[i])
 	}
 	return nil
 }
 
 // onCommitted acts on the state machine's result for a committed status: it tells the policy, queues the
-// acknowledgment, and updates the task's pending call.
-func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
+// acknowledgment, and updates the task's pending call. It logs storedMessage instead of the message in st, which may
+// quote secrets that only Record.StatusCommand knows.
+func (s *Session) onCommitted(st *mesos.TaskStatus, storedMessage string, res *fsmpb.StatusResult) {
 	task, agent, code := st.TaskID.Value, st.GetAgentID().GetValue(), fsm.Code(res.Code)
 	s.engine.cfg.Metrics.statuses.WithLabelValues(st.GetState().String(), code.String()).Inc()
 	level := slog.LevelInfo
@@ -177,7 +178,7 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 		level = s.engine.cfg.TaskLogLevel
 	}
 	s.log.Log(context.Background(), level, "status", "task", task, "state", st.GetState().String(), "reason", reasonText(st),
-		"message", fsm.Clip(st.GetMessage(), maxStringBytes), "outcome", code.String())
+		"message", fsmpb.Clip(storedMessage, maxStringBytes), "outcome", code.String())
 	s.policy.StatusCommitted(st, res)
 	if len(st.UUID) > 0 && s.deferredAck != st && s.mayAcknowledge(st) { // a status without a UUID needs no acknowledgment
 		s.acks.add(st)

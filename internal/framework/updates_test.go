@@ -3,6 +3,8 @@ package framework_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func withResult(size int) func(*mesos.TaskStatus) {
@@ -90,8 +92,8 @@ func TestAllStatusesBehindASlowCheckAreRecordedWhenItEnds(t *testing.T) {
 // refusedStatuses is a record whose statuses the state refuses.
 type refusedStatuses struct{ appRecord }
 
-func (refusedStatuses) StatusCommand([]*fsm.Status) (fsm.Number, proto.Message) {
-	return fsm.NumberStopApp, &fsmpb.StopApp{AppId: "none"}
+func (refusedStatuses) StatusCommand([]*fsm.Status) (fsmpb.Number, proto.Message) {
+	return fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "none"}
 }
 
 func TestARefusedStatusIsNotAcknowledged(t *testing.T) {
@@ -104,7 +106,7 @@ func TestARefusedStatusIsNotAcknowledged(t *testing.T) {
 
 // The test starts from fsm.Status, because mesos.TaskStatus is recursive and cannot be filled.
 func TestEveryFieldOfAStatusIsRecorded(t *testing.T) {
-	want := fill.New[fsm.Status]()
+	want := testutil.Filled[fsm.Status]()
 	st := &mesos.TaskStatus{
 		TaskID: mesos.TaskID{Value: want.TaskId}, State: new(mesos.TaskState(want.State)), Message: &want.Message,
 		Source: new(mesos.TaskStatus_Source(want.Source)), Reason: new(mesos.TaskStatus_Reason(want.Reason)),
@@ -112,7 +114,7 @@ func TestEveryFieldOfAStatusIsRecorded(t *testing.T) {
 		Timestamp: &want.Timestamp, UUID: want.Uuid, Healthy: &want.Healthy,
 	}
 	want.Result = nil // the session adds it; see Config.MaxResultBytes
-	fill.Written(t, framework.StatusOf(st), "Result")
+	testutil.WritesEveryField(t, framework.StatusOf(st), "Result")
 	for _, omit := range []func(){
 		func() {},
 		func() { want.Healthy = false },
@@ -165,4 +167,29 @@ func TestEachStatusInABatchGetsItsOwnResult(t *testing.T) {
 		r.want("killed the known task", r.seconds("KILL", "0"), "[]")
 		r.want("killed the unknown task", r.seconds("KILL", "77"), "[0]")
 	})
+}
+
+// redactedStatuses is a record that removes a secret from the messages of statuses.
+type redactedStatuses struct{ appRecord }
+
+func (r redactedStatuses) StatusCommand(all []*fsm.Status) (fsmpb.Number, proto.Message) {
+	for i, st := range all {
+		all[i] = proto.CloneOf(st)
+		all[i].Message = strings.ReplaceAll(st.Message, "hunter2", "***")
+	}
+	return r.appRecord.StatusCommand(all)
+}
+
+func TestTheMessageOfAStatusIsLoggedAsTheRecordHasRedactedIt(t *testing.T) {
+	var log testutil.LogBuffer
+	run(t, func(r *rig) {
+		r.cfg.Record, r.cfg.Logger = redactedStatuses{appRecord{r.state}}, slog.New(slog.NewTextHandler(&log, nil))
+	}, func(r *rig) {
+		r.subscribe().Update(r.launch(0), "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) {
+			st.Message = new("Failed to fetch /hunter2/a.jar")
+		})
+		pass(time.Second)
+	})
+	assert.Contains(t, log.String(), "Failed to fetch /***/a.jar")
+	assert.NotContains(t, log.String(), "hunter2")
 }

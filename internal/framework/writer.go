@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -27,7 +27,7 @@ type Writer struct {
 // Write proposes a command once, and waits until it is applied. It does not retry, because the caller's decision may be
 // out of date by then. A nil error means that the command was committed; the state machine may still have rejected it,
 // which fsm.ResultError tells.
-func (w *Writer) Write(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
+func (w *Writer) Write(ctx context.Context, n fsmpb.Number, body proto.Message) (*fsmpb.Result, error) {
 	if _, term, _ := w.Log.Leader(); term != w.Term {
 		return nil, raftstore.ErrNotLeader
 	}
@@ -35,16 +35,16 @@ func (w *Writer) Write(ctx context.Context, n fsm.Number, body proto.Message) (*
 	if err != nil {
 		return nil, err
 	}
-	defer progress.Await(ctx)()
+	defer syncutil.Await(ctx)()
 	out, err := w.Log.ProposeLocal(ctx, data)
 	if err != nil {
 		return nil, err
 	}
-	return fsm.DecodeResult(out)
+	return fsmpb.DecodeResult(out)
 }
 
 // Do is like Write, but returns a rejection as a *fsm.RefusedError.
-func (w *Writer) Do(ctx context.Context, n fsm.Number, body proto.Message) error {
+func (w *Writer) Do(ctx context.Context, n fsmpb.Number, body proto.Message) error {
 	r, err := w.Write(ctx, n, body)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb/fsm.proto
+// source: github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb/fsm.proto
 
 package fsmpb
 
@@ -49,7 +49,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -61,7 +61,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -74,7 +74,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{0}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Command) GetNumber() uint32 {
@@ -155,7 +155,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -167,7 +167,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -180,7 +180,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{1}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Answer) GetId() []byte {
@@ -228,7 +228,7 @@ type KeyValue struct {
 
 func (x *KeyValue) Reset() {
 	*x = KeyValue{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -240,7 +240,7 @@ func (x *KeyValue) String() string {
 func (*KeyValue) ProtoMessage() {}
 
 func (x *KeyValue) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -253,7 +253,7 @@ func (x *KeyValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyValue.ProtoReflect.Descriptor instead.
 func (*KeyValue) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{2}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *KeyValue) GetKey() string {
@@ -285,7 +285,7 @@ type NamedRun struct {
 
 func (x *NamedRun) Reset() {
 	*x = NamedRun{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -297,7 +297,7 @@ func (x *NamedRun) String() string {
 func (*NamedRun) ProtoMessage() {}
 
 func (x *NamedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -310,7 +310,7 @@ func (x *NamedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedRun.ProtoReflect.Descriptor instead.
 func (*NamedRun) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{3}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NamedRun) GetKey() []byte {
@@ -383,7 +383,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -395,7 +395,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -408,7 +408,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{4}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SubmitDriver) GetIdPrefix() string {
@@ -591,7 +591,7 @@ type TimeLimits struct {
 
 func (x *TimeLimits) Reset() {
 	*x = TimeLimits{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +603,7 @@ func (x *TimeLimits) String() string {
 func (*TimeLimits) ProtoMessage() {}
 
 func (x *TimeLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +616,7 @@ func (x *TimeLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimits.ProtoReflect.Descriptor instead.
 func (*TimeLimits) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{5}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TimeLimits) GetRunMs() int64 {
@@ -651,7 +651,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -663,7 +663,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -676,7 +676,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{6}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExpireDrivers) GetDriverIds() []string {
@@ -711,7 +711,7 @@ type SetQuota struct {
 
 func (x *SetQuota) Reset() {
 	*x = SetQuota{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +723,7 @@ func (x *SetQuota) String() string {
 func (*SetQuota) ProtoMessage() {}
 
 func (x *SetQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +736,7 @@ func (x *SetQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuota.ProtoReflect.Descriptor instead.
 func (*SetQuota) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{7}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SetQuota) GetQuota() *Quota {
@@ -837,7 +837,7 @@ type QuotaFields struct {
 
 func (x *QuotaFields) Reset() {
 	*x = QuotaFields{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +849,7 @@ func (x *QuotaFields) String() string {
 func (*QuotaFields) ProtoMessage() {}
 
 func (x *QuotaFields) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +862,7 @@ func (x *QuotaFields) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaFields.ProtoReflect.Descriptor instead.
 func (*QuotaFields) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{8}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *QuotaFields) GetRunning() bool {
@@ -933,7 +933,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +945,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +958,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{9}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Quota) GetQueue() string {
@@ -1099,7 +1099,7 @@ type ImportDrivers struct {
 
 func (x *ImportDrivers) Reset() {
 	*x = ImportDrivers{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1111,7 @@ func (x *ImportDrivers) String() string {
 func (*ImportDrivers) ProtoMessage() {}
 
 func (x *ImportDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1124,7 @@ func (x *ImportDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDrivers.ProtoReflect.Descriptor instead.
 func (*ImportDrivers) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{10}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ImportDrivers) GetDrivers() []*ImportDriver {
@@ -1153,7 +1153,7 @@ type ImportLeftOut struct {
 
 func (x *ImportLeftOut) Reset() {
 	*x = ImportLeftOut{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1165,7 @@ func (x *ImportLeftOut) String() string {
 func (*ImportLeftOut) ProtoMessage() {}
 
 func (x *ImportLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1178,7 @@ func (x *ImportLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportLeftOut.ProtoReflect.Descriptor instead.
 func (*ImportLeftOut) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{11}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ImportLeftOut) GetFrameworkId() string {
@@ -1216,7 +1216,7 @@ type ImportEntry struct {
 
 func (x *ImportEntry) Reset() {
 	*x = ImportEntry{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1228,7 @@ func (x *ImportEntry) String() string {
 func (*ImportEntry) ProtoMessage() {}
 
 func (x *ImportEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1241,7 @@ func (x *ImportEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportEntry.ProtoReflect.Descriptor instead.
 func (*ImportEntry) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{12}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ImportEntry) GetId() string {
@@ -1304,7 +1304,7 @@ type ImportDriver struct {
 
 func (x *ImportDriver) Reset() {
 	*x = ImportDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1316,7 @@ func (x *ImportDriver) String() string {
 func (*ImportDriver) ProtoMessage() {}
 
 func (x *ImportDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1329,7 @@ func (x *ImportDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDriver.ProtoReflect.Descriptor instead.
 func (*ImportDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{13}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ImportDriver) GetFrameworkId() string {
@@ -1442,7 +1442,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1454,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1467,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{14}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *KillDriver) GetDriverId() string {
@@ -1508,7 +1508,7 @@ type LaunchDrivers struct {
 
 func (x *LaunchDrivers) Reset() {
 	*x = LaunchDrivers{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1520,7 @@ func (x *LaunchDrivers) String() string {
 func (*LaunchDrivers) ProtoMessage() {}
 
 func (x *LaunchDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1533,7 @@ func (x *LaunchDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchDrivers.ProtoReflect.Descriptor instead.
 func (*LaunchDrivers) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{15}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LaunchDrivers) GetLaunches() []*Launch {
@@ -1561,7 +1561,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1573,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1586,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{16}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Launch) GetDriverId() string {
@@ -1670,7 +1670,7 @@ type ConfirmLaunches struct {
 
 func (x *ConfirmLaunches) Reset() {
 	*x = ConfirmLaunches{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1682,7 @@ func (x *ConfirmLaunches) String() string {
 func (*ConfirmLaunches) ProtoMessage() {}
 
 func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1695,7 @@ func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmLaunches.ProtoReflect.Descriptor instead.
 func (*ConfirmLaunches) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{17}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ConfirmLaunches) GetLaunches() []*Launch {
@@ -1716,7 +1716,7 @@ type RejectDriver struct {
 
 func (x *RejectDriver) Reset() {
 	*x = RejectDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1728,7 @@ func (x *RejectDriver) String() string {
 func (*RejectDriver) ProtoMessage() {}
 
 func (x *RejectDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1741,7 @@ func (x *RejectDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDriver.ProtoReflect.Descriptor instead.
 func (*RejectDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{18}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RejectDriver) GetDriverId() string {
@@ -1767,7 +1767,7 @@ type RecordStatuses struct {
 
 func (x *RecordStatuses) Reset() {
 	*x = RecordStatuses{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1779,7 @@ func (x *RecordStatuses) String() string {
 func (*RecordStatuses) ProtoMessage() {}
 
 func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1792,7 @@ func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStatuses.ProtoReflect.Descriptor instead.
 func (*RecordStatuses) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{19}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RecordStatuses) GetStatuses() []*Status {
@@ -1826,7 +1826,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1838,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +1851,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{20}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Status) GetTaskId() string {
@@ -1963,7 +1963,7 @@ type RecordFailure struct {
 
 func (x *RecordFailure) Reset() {
 	*x = RecordFailure{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +1975,7 @@ func (x *RecordFailure) String() string {
 func (*RecordFailure) ProtoMessage() {}
 
 func (x *RecordFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +1988,7 @@ func (x *RecordFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFailure.ProtoReflect.Descriptor instead.
 func (*RecordFailure) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{21}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecordFailure) GetTaskId() string {
@@ -2016,7 +2016,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2028,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2041,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{22}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Failure) GetReason() string {
@@ -2079,7 +2079,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2091,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2104,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{23}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Policy) GetMaxDrivers() int32 {
@@ -2208,7 +2208,7 @@ type QueuePriority struct {
 
 func (x *QueuePriority) Reset() {
 	*x = QueuePriority{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2220,7 @@ func (x *QueuePriority) String() string {
 func (*QueuePriority) ProtoMessage() {}
 
 func (x *QueuePriority) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2233,7 @@ func (x *QueuePriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePriority.ProtoReflect.Descriptor instead.
 func (*QueuePriority) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QueuePriority) GetQueue() string {
@@ -2262,7 +2262,7 @@ type FrameworkEvent struct {
 
 func (x *FrameworkEvent) Reset() {
 	*x = FrameworkEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2274,7 @@ func (x *FrameworkEvent) String() string {
 func (*FrameworkEvent) ProtoMessage() {}
 
 func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2287,7 @@ func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrameworkEvent.ProtoReflect.Descriptor instead.
 func (*FrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FrameworkEvent) GetEvent() string {
@@ -2329,7 +2329,7 @@ type SetRetired struct {
 
 func (x *SetRetired) Reset() {
 	*x = SetRetired{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2341,7 @@ func (x *SetRetired) String() string {
 func (*SetRetired) ProtoMessage() {}
 
 func (x *SetRetired) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2354,7 @@ func (x *SetRetired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetired.ProtoReflect.Descriptor instead.
 func (*SetRetired) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetRetired) GetRetired() bool {
@@ -2387,7 +2387,7 @@ type SetOwner struct {
 
 func (x *SetOwner) Reset() {
 	*x = SetOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2399,7 @@ func (x *SetOwner) String() string {
 func (*SetOwner) ProtoMessage() {}
 
 func (x *SetOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2412,7 @@ func (x *SetOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwner.ProtoReflect.Descriptor instead.
 func (*SetOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetOwner) GetAppId() string {
@@ -2473,7 +2473,7 @@ type UpsertNode struct {
 
 func (x *UpsertNode) Reset() {
 	*x = UpsertNode{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2485,7 @@ func (x *UpsertNode) String() string {
 func (*UpsertNode) ProtoMessage() {}
 
 func (x *UpsertNode) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2498,7 @@ func (x *UpsertNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpsertNode.ProtoReflect.Descriptor instead.
 func (*UpsertNode) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpsertNode) GetNode() *Node {
@@ -2517,7 +2517,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2529,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2542,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveNode) GetId() string {
@@ -2570,7 +2570,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2582,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2595,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Node) GetId() string {
@@ -2682,7 +2682,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2694,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2707,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeStorage) GetEncrypted() bool {
@@ -2758,7 +2758,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2770,7 +2770,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2783,7 +2783,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2825,7 +2825,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2837,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2850,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -2878,7 +2878,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +2890,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +2903,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -2937,7 +2937,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +2949,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +2962,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Token) GetName() string {
@@ -3031,7 +3031,7 @@ type MarkTokens struct {
 
 func (x *MarkTokens) Reset() {
 	*x = MarkTokens{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3043,7 @@ func (x *MarkTokens) String() string {
 func (*MarkTokens) ProtoMessage() {}
 
 func (x *MarkTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3056,7 @@ func (x *MarkTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTokens.ProtoReflect.Descriptor instead.
 func (*MarkTokens) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MarkTokens) GetHashes() [][]byte {
@@ -3080,7 +3080,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3092,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3105,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetSchedule) GetSchedule() *Schedule {
@@ -3157,7 +3157,7 @@ type PauseSchedule struct {
 
 func (x *PauseSchedule) Reset() {
 	*x = PauseSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3169,7 @@ func (x *PauseSchedule) String() string {
 func (*PauseSchedule) ProtoMessage() {}
 
 func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3182,7 @@ func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSchedule.ProtoReflect.Descriptor instead.
 func (*PauseSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PauseSchedule) GetName() string {
@@ -3231,7 +3231,7 @@ type DeleteSchedule struct {
 
 func (x *DeleteSchedule) Reset() {
 	*x = DeleteSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3243,7 +3243,7 @@ func (x *DeleteSchedule) String() string {
 func (*DeleteSchedule) ProtoMessage() {}
 
 func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3256,7 +3256,7 @@ func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSchedule.ProtoReflect.Descriptor instead.
 func (*DeleteSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteSchedule) GetName() string {
@@ -3301,7 +3301,7 @@ type AdvanceSchedule struct {
 
 func (x *AdvanceSchedule) Reset() {
 	*x = AdvanceSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3313,7 @@ func (x *AdvanceSchedule) String() string {
 func (*AdvanceSchedule) ProtoMessage() {}
 
 func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3326,7 @@ func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceSchedule.ProtoReflect.Descriptor instead.
 func (*AdvanceSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AdvanceSchedule) GetName() string {
@@ -3415,7 +3415,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3427,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3440,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RunSchedule) GetName() string {
@@ -3532,7 +3532,7 @@ type Schedule struct {
 	FailedForMs    int64        `protobuf:"varint,44,opt,name=failed_for_ms,json=failedForMs,proto3" json:"failed_for_ms,omitempty"`          // its scheduled time
 	PhaseMs        int64        `protobuf:"varint,46,opt,name=phase_ms,json=phaseMs,proto3" json:"phase_ms,omitempty"`                        // a time at which an interval begins, while next_ms is 0
 	OwnerRevoked   bool         `protobuf:"varint,45,opt,name=owner_revoked,json=ownerRevoked,proto3" json:"owner_revoked,omitempty"`         // the last token of its user was revoked
-	Outcomes       []byte       `protobuf:"bytes,47,opt,name=outcomes,proto3" json:"outcomes,omitempty"`                                      // see internal/base/scheduleoutcome; since command set 8
+	Outcomes       []byte       `protobuf:"bytes,47,opt,name=outcomes,proto3" json:"outcomes,omitempty"`                                      // see internal/schedule; since command set 8
 	RestoredFromMs int64        `protobuf:"varint,48,opt,name=restored_from_ms,json=restoredFromMs,proto3" json:"restored_from_ms,omitempty"` // the time of the old state that it last went back to; since command set 9
 	Refused        uint64       `protobuf:"varint,49,opt,name=refused,proto3" json:"refused,omitempty"`                                       // those of skipped that their queue refused; since command set 10
 	unknownFields  protoimpl.UnknownFields
@@ -3541,7 +3541,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3553,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3566,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Schedule) GetName() string {
@@ -3847,7 +3847,7 @@ type FormerTimes struct {
 
 func (x *FormerTimes) Reset() {
 	*x = FormerTimes{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3859,7 +3859,7 @@ func (x *FormerTimes) String() string {
 func (*FormerTimes) ProtoMessage() {}
 
 func (x *FormerTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3872,7 +3872,7 @@ func (x *FormerTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerTimes.ProtoReflect.Descriptor instead.
 func (*FormerTimes) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FormerTimes) GetCron() string {
@@ -3914,7 +3914,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3926,7 +3926,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3939,7 +3939,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Backfill) GetUser() string {
@@ -4017,7 +4017,7 @@ type BackfillRule struct {
 
 func (x *BackfillRule) Reset() {
 	*x = BackfillRule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4029,7 +4029,7 @@ func (x *BackfillRule) String() string {
 func (*BackfillRule) ProtoMessage() {}
 
 func (x *BackfillRule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4042,7 +4042,7 @@ func (x *BackfillRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillRule.ProtoReflect.Descriptor instead.
 func (*BackfillRule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BackfillRule) GetCron() string {
@@ -4077,7 +4077,7 @@ type CancelBackfill struct {
 
 func (x *CancelBackfill) Reset() {
 	*x = CancelBackfill{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4089,7 @@ func (x *CancelBackfill) String() string {
 func (*CancelBackfill) ProtoMessage() {}
 
 func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4102,7 @@ func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBackfill.ProtoReflect.Descriptor instead.
 func (*CancelBackfill) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelBackfill) GetName() string {
@@ -4131,7 +4131,7 @@ type GiveSchedule struct {
 
 func (x *GiveSchedule) Reset() {
 	*x = GiveSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4143,7 @@ func (x *GiveSchedule) String() string {
 func (*GiveSchedule) ProtoMessage() {}
 
 func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4156,7 @@ func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveSchedule.ProtoReflect.Descriptor instead.
 func (*GiveSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GiveSchedule) GetName() string {
@@ -4191,7 +4191,7 @@ type RecordEvent struct {
 
 func (x *RecordEvent) Reset() {
 	*x = RecordEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4203,7 +4203,7 @@ func (x *RecordEvent) String() string {
 func (*RecordEvent) ProtoMessage() {}
 
 func (x *RecordEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4216,7 +4216,7 @@ func (x *RecordEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvent.ProtoReflect.Descriptor instead.
 func (*RecordEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RecordEvent) GetEvent() *ClusterEvent {
@@ -4247,7 +4247,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4259,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4272,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterEvent) GetWhat() string {
@@ -4370,7 +4370,7 @@ type JobOwner struct {
 
 func (x *JobOwner) Reset() {
 	*x = JobOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4382,7 @@ func (x *JobOwner) String() string {
 func (*JobOwner) ProtoMessage() {}
 
 func (x *JobOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4395,7 @@ func (x *JobOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOwner.ProtoReflect.Descriptor instead.
 func (*JobOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JobOwner) GetQueue() string {
@@ -4433,7 +4433,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4445,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4458,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Result) GetCode() uint32 {
@@ -4556,7 +4556,7 @@ type StatusResult struct {
 
 func (x *StatusResult) Reset() {
 	*x = StatusResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4568,7 +4568,7 @@ func (x *StatusResult) String() string {
 func (*StatusResult) ProtoMessage() {}
 
 func (x *StatusResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4581,7 +4581,7 @@ func (x *StatusResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResult.ProtoReflect.Descriptor instead.
 func (*StatusResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StatusResult) GetCode() uint32 {
@@ -4615,7 +4615,7 @@ type ImportResult struct {
 
 func (x *ImportResult) Reset() {
 	*x = ImportResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4627,7 +4627,7 @@ func (x *ImportResult) String() string {
 func (*ImportResult) ProtoMessage() {}
 
 func (x *ImportResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4640,7 +4640,7 @@ func (x *ImportResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResult.ProtoReflect.Descriptor instead.
 func (*ImportResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ImportResult) GetCode() uint32 {
@@ -4667,7 +4667,7 @@ type LaunchResult struct {
 
 func (x *LaunchResult) Reset() {
 	*x = LaunchResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4679,7 +4679,7 @@ func (x *LaunchResult) String() string {
 func (*LaunchResult) ProtoMessage() {}
 
 func (x *LaunchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4692,7 +4692,7 @@ func (x *LaunchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchResult.ProtoReflect.Descriptor instead.
 func (*LaunchResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LaunchResult) GetCode() uint32 {
@@ -4736,7 +4736,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4748,7 +4748,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4761,7 +4761,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -4960,7 +4960,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4972,7 +4972,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +4985,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Driver) GetId() string {
@@ -5362,7 +5362,7 @@ type Cost struct {
 
 func (x *Cost) Reset() {
 	*x = Cost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5374,7 +5374,7 @@ func (x *Cost) String() string {
 func (*Cost) ProtoMessage() {}
 
 func (x *Cost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5387,7 +5387,7 @@ func (x *Cost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cost.ProtoReflect.Descriptor instead.
 func (*Cost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Cost) GetCoreMs() float64 {
@@ -5416,7 +5416,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5428,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5441,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Origin) GetRequestId() []byte {
@@ -5507,7 +5507,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5519,7 +5519,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5532,7 +5532,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Header) GetMagic() string {
@@ -5777,7 +5777,7 @@ type CountedTime struct {
 
 func (x *CountedTime) Reset() {
 	*x = CountedTime{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5789,7 +5789,7 @@ func (x *CountedTime) String() string {
 func (*CountedTime) ProtoMessage() {}
 
 func (x *CountedTime) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5802,7 +5802,7 @@ func (x *CountedTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountedTime.ProtoReflect.Descriptor instead.
 func (*CountedTime) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CountedTime) GetBeganMs() int64 {
@@ -5829,7 +5829,7 @@ type UncountedTime struct {
 
 func (x *UncountedTime) Reset() {
 	*x = UncountedTime{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5841,7 +5841,7 @@ func (x *UncountedTime) String() string {
 func (*UncountedTime) ProtoMessage() {}
 
 func (x *UncountedTime) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5854,7 +5854,7 @@ func (x *UncountedTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncountedTime.ProtoReflect.Descriptor instead.
 func (*UncountedTime) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UncountedTime) GetFromMs() int64 {
@@ -5888,7 +5888,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5900,7 +5900,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5913,7 +5913,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -5991,7 +5991,7 @@ type Webhook struct {
 
 func (x *Webhook) Reset() {
 	*x = Webhook{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6003,7 +6003,7 @@ func (x *Webhook) String() string {
 func (*Webhook) ProtoMessage() {}
 
 func (x *Webhook) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6016,7 +6016,7 @@ func (x *Webhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Webhook.ProtoReflect.Descriptor instead.
 func (*Webhook) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Webhook) GetQueue() string {
@@ -6100,7 +6100,7 @@ type NoticeBatch struct {
 
 func (x *NoticeBatch) Reset() {
 	*x = NoticeBatch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6112,7 @@ func (x *NoticeBatch) String() string {
 func (*NoticeBatch) ProtoMessage() {}
 
 func (x *NoticeBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6125,7 @@ func (x *NoticeBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoticeBatch.ProtoReflect.Descriptor instead.
 func (*NoticeBatch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *NoticeBatch) GetNotices() []*Notice {
@@ -6166,7 +6166,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6178,7 +6178,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6191,7 +6191,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Notice) GetKind() string {
@@ -6270,7 +6270,7 @@ type SetWebhook struct {
 
 func (x *SetWebhook) Reset() {
 	*x = SetWebhook{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6282,7 +6282,7 @@ func (x *SetWebhook) String() string {
 func (*SetWebhook) ProtoMessage() {}
 
 func (x *SetWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6295,7 +6295,7 @@ func (x *SetWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhook.ProtoReflect.Descriptor instead.
 func (*SetWebhook) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetWebhook) GetQueue() string {
@@ -6341,7 +6341,7 @@ type UpdateWebhook struct {
 
 func (x *UpdateWebhook) Reset() {
 	*x = UpdateWebhook{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6353,7 +6353,7 @@ func (x *UpdateWebhook) String() string {
 func (*UpdateWebhook) ProtoMessage() {}
 
 func (x *UpdateWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6366,7 +6366,7 @@ func (x *UpdateWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWebhook.ProtoReflect.Descriptor instead.
 func (*UpdateWebhook) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *UpdateWebhook) GetQueue() string {
@@ -6424,7 +6424,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6436,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6449,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Pause) GetId() string {
@@ -6497,7 +6497,7 @@ type Framework struct {
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6509,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6522,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Framework) GetState() string {
@@ -6602,7 +6602,7 @@ type Ownership struct {
 
 func (x *Ownership) Reset() {
 	*x = Ownership{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6614,7 +6614,7 @@ func (x *Ownership) String() string {
 func (*Ownership) ProtoMessage() {}
 
 func (x *Ownership) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6627,7 +6627,7 @@ func (x *Ownership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ownership.ProtoReflect.Descriptor instead.
 func (*Ownership) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Ownership) GetGeneration() uint64 {
@@ -6699,7 +6699,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6711,7 +6711,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6724,7 +6724,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -6934,7 +6934,7 @@ type Memos struct {
 
 func (x *Memos) Reset() {
 	*x = Memos{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6946,7 +6946,7 @@ func (x *Memos) String() string {
 func (*Memos) ProtoMessage() {}
 
 func (x *Memos) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6959,7 +6959,7 @@ func (x *Memos) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memos.ProtoReflect.Descriptor instead.
 func (*Memos) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Memos) GetTable() uint32 {
@@ -6987,7 +6987,7 @@ type Memo struct {
 
 func (x *Memo) Reset() {
 	*x = Memo{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6999,7 +6999,7 @@ func (x *Memo) String() string {
 func (*Memo) ProtoMessage() {}
 
 func (x *Memo) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7012,7 +7012,7 @@ func (x *Memo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memo.ProtoReflect.Descriptor instead.
 func (*Memo) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Memo) GetKey() []byte {
@@ -7055,7 +7055,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7067,7 +7067,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7080,7 +7080,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Request) GetId() []byte {
@@ -7180,7 +7180,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7192,7 +7192,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7205,7 +7205,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RegisterApp) GetAppId() string {
@@ -7289,7 +7289,7 @@ type AppOptions struct {
 
 func (x *AppOptions) Reset() {
 	*x = AppOptions{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7301,7 +7301,7 @@ func (x *AppOptions) String() string {
 func (*AppOptions) ProtoMessage() {}
 
 func (x *AppOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7314,7 +7314,7 @@ func (x *AppOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOptions.ProtoReflect.Descriptor instead.
 func (*AppOptions) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AppOptions) GetMaxBackoffMs() int64 {
@@ -7356,7 +7356,7 @@ type ProfileTotal struct {
 
 func (x *ProfileTotal) Reset() {
 	*x = ProfileTotal{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7368,7 +7368,7 @@ func (x *ProfileTotal) String() string {
 func (*ProfileTotal) ProtoMessage() {}
 
 func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7381,7 +7381,7 @@ func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileTotal.ProtoReflect.Descriptor instead.
 func (*ProfileTotal) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ProfileTotal) GetProfile() uint32 {
@@ -7451,7 +7451,7 @@ type HostTasks struct {
 
 func (x *HostTasks) Reset() {
 	*x = HostTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7463,7 +7463,7 @@ func (x *HostTasks) String() string {
 func (*HostTasks) ProtoMessage() {}
 
 func (x *HostTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7476,7 +7476,7 @@ func (x *HostTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTasks.ProtoReflect.Descriptor instead.
 func (*HostTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *HostTasks) GetHost() string {
@@ -7503,7 +7503,7 @@ type AppFrameworkEvent struct {
 
 func (x *AppFrameworkEvent) Reset() {
 	*x = AppFrameworkEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7515,7 +7515,7 @@ func (x *AppFrameworkEvent) String() string {
 func (*AppFrameworkEvent) ProtoMessage() {}
 
 func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7528,7 +7528,7 @@ func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppFrameworkEvent.ProtoReflect.Descriptor instead.
 func (*AppFrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AppFrameworkEvent) GetAppId() string {
@@ -7561,7 +7561,7 @@ type SetTotals struct {
 
 func (x *SetTotals) Reset() {
 	*x = SetTotals{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7573,7 +7573,7 @@ func (x *SetTotals) String() string {
 func (*SetTotals) ProtoMessage() {}
 
 func (x *SetTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7586,7 +7586,7 @@ func (x *SetTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTotals.ProtoReflect.Descriptor instead.
 func (*SetTotals) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SetTotals) GetAppId() string {
@@ -7633,7 +7633,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7645,7 +7645,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7658,7 +7658,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Hosts) GetNames() []string {
@@ -7679,7 +7679,7 @@ type LaunchExecutors struct {
 
 func (x *LaunchExecutors) Reset() {
 	*x = LaunchExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7691,7 +7691,7 @@ func (x *LaunchExecutors) String() string {
 func (*LaunchExecutors) ProtoMessage() {}
 
 func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7704,7 +7704,7 @@ func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchExecutors.ProtoReflect.Descriptor instead.
 func (*LaunchExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *LaunchExecutors) GetAppId() string {
@@ -7743,7 +7743,7 @@ type ExecutorLaunch struct {
 
 func (x *ExecutorLaunch) Reset() {
 	*x = ExecutorLaunch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7755,7 +7755,7 @@ func (x *ExecutorLaunch) String() string {
 func (*ExecutorLaunch) ProtoMessage() {}
 
 func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7768,7 +7768,7 @@ func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorLaunch.ProtoReflect.Descriptor instead.
 func (*ExecutorLaunch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ExecutorLaunch) GetNumber() uint64 {
@@ -7875,7 +7875,7 @@ type LaunchTasks struct {
 
 func (x *LaunchTasks) Reset() {
 	*x = LaunchTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7887,7 +7887,7 @@ func (x *LaunchTasks) String() string {
 func (*LaunchTasks) ProtoMessage() {}
 
 func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7900,7 +7900,7 @@ func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchTasks.ProtoReflect.Descriptor instead.
 func (*LaunchTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LaunchTasks) GetAppId() string {
@@ -7938,7 +7938,7 @@ type EndAgentExecutor struct {
 
 func (x *EndAgentExecutor) Reset() {
 	*x = EndAgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7950,7 +7950,7 @@ func (x *EndAgentExecutor) String() string {
 func (*EndAgentExecutor) ProtoMessage() {}
 
 func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7963,7 +7963,7 @@ func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndAgentExecutor.ProtoReflect.Descriptor instead.
 func (*EndAgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *EndAgentExecutor) GetAppId() string {
@@ -8004,7 +8004,7 @@ type RecordExecutorStatuses struct {
 
 func (x *RecordExecutorStatuses) Reset() {
 	*x = RecordExecutorStatuses{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8016,7 +8016,7 @@ func (x *RecordExecutorStatuses) String() string {
 func (*RecordExecutorStatuses) ProtoMessage() {}
 
 func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8029,7 +8029,7 @@ func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordExecutorStatuses.ProtoReflect.Descriptor instead.
 func (*RecordExecutorStatuses) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RecordExecutorStatuses) GetAppId() string {
@@ -8058,7 +8058,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8070,7 +8070,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8083,7 +8083,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *KillExecutors) GetAppId() string {
@@ -8131,7 +8131,7 @@ type AgentExclusion struct {
 
 func (x *AgentExclusion) Reset() {
 	*x = AgentExclusion{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8143,7 +8143,7 @@ func (x *AgentExclusion) String() string {
 func (*AgentExclusion) ProtoMessage() {}
 
 func (x *AgentExclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8156,7 +8156,7 @@ func (x *AgentExclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExclusion.ProtoReflect.Descriptor instead.
 func (*AgentExclusion) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AgentExclusion) GetAgentId() string {
@@ -8268,7 +8268,7 @@ type ChangeAgentExclusion struct {
 
 func (x *ChangeAgentExclusion) Reset() {
 	*x = ChangeAgentExclusion{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8280,7 +8280,7 @@ func (x *ChangeAgentExclusion) String() string {
 func (*ChangeAgentExclusion) ProtoMessage() {}
 
 func (x *ChangeAgentExclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8293,7 +8293,7 @@ func (x *ChangeAgentExclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAgentExclusion.ProtoReflect.Descriptor instead.
 func (*ChangeAgentExclusion) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ChangeAgentExclusion) GetOld() *AgentExclusion {
@@ -8324,7 +8324,7 @@ type PauseAgent struct {
 
 func (x *PauseAgent) Reset() {
 	*x = PauseAgent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8336,7 +8336,7 @@ func (x *PauseAgent) String() string {
 func (*PauseAgent) ProtoMessage() {}
 
 func (x *PauseAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8349,7 +8349,7 @@ func (x *PauseAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseAgent.ProtoReflect.Descriptor instead.
 func (*PauseAgent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PauseAgent) GetAgentId() string {
@@ -8402,7 +8402,7 @@ type ExcludeHost struct {
 
 func (x *ExcludeHost) Reset() {
 	*x = ExcludeHost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8414,7 +8414,7 @@ func (x *ExcludeHost) String() string {
 func (*ExcludeHost) ProtoMessage() {}
 
 func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8427,7 +8427,7 @@ func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeHost.ProtoReflect.Descriptor instead.
 func (*ExcludeHost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{91}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ExcludeHost) GetAppId() string {
@@ -8484,7 +8484,7 @@ type AnnounceMaintenance struct {
 
 func (x *AnnounceMaintenance) Reset() {
 	*x = AnnounceMaintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8496,7 +8496,7 @@ func (x *AnnounceMaintenance) String() string {
 func (*AnnounceMaintenance) ProtoMessage() {}
 
 func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8509,7 +8509,7 @@ func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceMaintenance.ProtoReflect.Descriptor instead.
 func (*AnnounceMaintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{92}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AnnounceMaintenance) GetAppId() string {
@@ -8536,7 +8536,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8548,7 +8548,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8561,7 +8561,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{93}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Maintenance) GetAgentId() string {
@@ -8590,7 +8590,7 @@ type StopApp struct {
 
 func (x *StopApp) Reset() {
 	*x = StopApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8602,7 +8602,7 @@ func (x *StopApp) String() string {
 func (*StopApp) ProtoMessage() {}
 
 func (x *StopApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8615,7 +8615,7 @@ func (x *StopApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopApp.ProtoReflect.Descriptor instead.
 func (*StopApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{94}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *StopApp) GetAppId() string {
@@ -8660,7 +8660,7 @@ type HostApp struct {
 
 func (x *HostApp) Reset() {
 	*x = HostApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8672,7 +8672,7 @@ func (x *HostApp) String() string {
 func (*HostApp) ProtoMessage() {}
 
 func (x *HostApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8685,7 +8685,7 @@ func (x *HostApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostApp.ProtoReflect.Descriptor instead.
 func (*HostApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{95}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *HostApp) GetApp() *RegisterApp {
@@ -8776,7 +8776,7 @@ type AppSummary struct {
 
 func (x *AppSummary) Reset() {
 	*x = AppSummary{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8788,7 +8788,7 @@ func (x *AppSummary) String() string {
 func (*AppSummary) ProtoMessage() {}
 
 func (x *AppSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8801,7 +8801,7 @@ func (x *AppSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppSummary.ProtoReflect.Descriptor instead.
 func (*AppSummary) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{96}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AppSummary) GetName() string {
@@ -8828,7 +8828,7 @@ type KeepApp struct {
 
 func (x *KeepApp) Reset() {
 	*x = KeepApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8840,7 +8840,7 @@ func (x *KeepApp) String() string {
 func (*KeepApp) ProtoMessage() {}
 
 func (x *KeepApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8853,7 +8853,7 @@ func (x *KeepApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepApp.ProtoReflect.Descriptor instead.
 func (*KeepApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{97}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *KeepApp) GetAppId() string {
@@ -8875,7 +8875,7 @@ type ExpireApp struct {
 
 func (x *ExpireApp) Reset() {
 	*x = ExpireApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8887,7 +8887,7 @@ func (x *ExpireApp) String() string {
 func (*ExpireApp) ProtoMessage() {}
 
 func (x *ExpireApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8900,7 +8900,7 @@ func (x *ExpireApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireApp.ProtoReflect.Descriptor instead.
 func (*ExpireApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{98}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ExpireApp) GetAppId() string {
@@ -8942,7 +8942,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8954,7 +8954,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8967,7 +8967,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{99}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Exclusion) GetAgentId() string {
@@ -9044,7 +9044,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[100]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9056,7 +9056,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[100]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9069,7 +9069,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{100}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Agent) GetId() string {
@@ -9129,7 +9129,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[101]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9141,7 +9141,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[101]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9154,7 +9154,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{101}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *App) GetId() string {
@@ -9415,7 +9415,7 @@ type AppOwner struct {
 
 func (x *AppOwner) Reset() {
 	*x = AppOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[102]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9427,7 +9427,7 @@ func (x *AppOwner) String() string {
 func (*AppOwner) ProtoMessage() {}
 
 func (x *AppOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[102]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9440,7 +9440,7 @@ func (x *AppOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOwner.ProtoReflect.Descriptor instead.
 func (*AppOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{102}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *AppOwner) GetQueue() string {
@@ -9489,7 +9489,7 @@ type AgentExecutor struct {
 
 func (x *AgentExecutor) Reset() {
 	*x = AgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[103]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9501,7 +9501,7 @@ func (x *AgentExecutor) String() string {
 func (*AgentExecutor) ProtoMessage() {}
 
 func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[103]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9514,7 +9514,7 @@ func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExecutor.ProtoReflect.Descriptor instead.
 func (*AgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{103}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AgentExecutor) GetAgentId() string {
@@ -9619,7 +9619,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[104]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9631,7 +9631,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[104]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9644,7 +9644,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{104}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Executor) GetAppId() string {
@@ -9872,7 +9872,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[105]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9884,7 +9884,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[105]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9897,7 +9897,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{105}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *File) GetSha256() string {
@@ -9954,7 +9954,7 @@ type AddFile struct {
 
 func (x *AddFile) Reset() {
 	*x = AddFile{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[106]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9966,7 +9966,7 @@ func (x *AddFile) String() string {
 func (*AddFile) ProtoMessage() {}
 
 func (x *AddFile) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[106]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9979,7 +9979,7 @@ func (x *AddFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFile.ProtoReflect.Descriptor instead.
 func (*AddFile) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{106}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AddFile) GetFile() *File {
@@ -10013,7 +10013,7 @@ type PruneFiles struct {
 
 func (x *PruneFiles) Reset() {
 	*x = PruneFiles{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[107]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10025,7 +10025,7 @@ func (x *PruneFiles) String() string {
 func (*PruneFiles) ProtoMessage() {}
 
 func (x *PruneFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[107]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10038,7 +10038,7 @@ func (x *PruneFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneFiles.ProtoReflect.Descriptor instead.
 func (*PruneFiles) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{107}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PruneFiles) GetUser() string {
@@ -10061,7 +10061,7 @@ type UpdateFiles struct {
 
 func (x *UpdateFiles) Reset() {
 	*x = UpdateFiles{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[108]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10073,7 +10073,7 @@ func (x *UpdateFiles) String() string {
 func (*UpdateFiles) ProtoMessage() {}
 
 func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[108]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10086,7 +10086,7 @@ func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateFiles.ProtoReflect.Descriptor instead.
 func (*UpdateFiles) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{108}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *UpdateFiles) GetRenew() []*File {
@@ -10136,7 +10136,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[109]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10148,7 +10148,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[109]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10161,7 +10161,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{109}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Claim) GetQueue() string {
@@ -10250,7 +10250,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[110]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10262,7 +10262,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[110]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10275,7 +10275,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{110}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Room) GetAgentId() string {
@@ -10340,7 +10340,7 @@ type EnforceGuarantees struct {
 
 func (x *EnforceGuarantees) Reset() {
 	*x = EnforceGuarantees{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[111]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10352,7 +10352,7 @@ func (x *EnforceGuarantees) String() string {
 func (*EnforceGuarantees) ProtoMessage() {}
 
 func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[111]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10365,7 +10365,7 @@ func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforceGuarantees.ProtoReflect.Descriptor instead.
 func (*EnforceGuarantees) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{111}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *EnforceGuarantees) GetClaims() []*Claim {
@@ -10407,7 +10407,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[112]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10419,7 +10419,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[112]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10432,7 +10432,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{112}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Preemption) GetClaim() uint32 {
@@ -10459,7 +10459,7 @@ type ExecutorRef struct {
 
 func (x *ExecutorRef) Reset() {
 	*x = ExecutorRef{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[113]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +10471,7 @@ func (x *ExecutorRef) String() string {
 func (*ExecutorRef) ProtoMessage() {}
 
 func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[113]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +10484,7 @@ func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorRef.ProtoReflect.Descriptor instead.
 func (*ExecutorRef) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{113}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ExecutorRef) GetAppId() string {
@@ -10501,11 +10501,11 @@ func (x *ExecutorRef) GetNumber() uint64 {
 	return 0
 }
 
-var File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto protoreflect.FileDescriptor
+var File_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto protoreflect.FileDescriptor
 
-const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = "" +
+const file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDesc = "" +
 	"\n" +
-	":github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb/fsm.proto\x12\x13hadispatcher.fsm.v1\"\x9d\x02\n" +
+	"?github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb/fsm.proto\x12\x13hadispatcher.fsm.v1\"\x9d\x02\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1d\n" +
 	"\n" +
@@ -11507,22 +11507,22 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\texecutors\x18\x02 \x03(\v2 .hadispatcher.fsm.v1.ExecutorRefR\texecutors\"<\n" +
 	"\vExecutorRef\x12\x15\n" +
 	"\x06app_id\x18\x01 \x01(\tR\x05appId\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06numberB2Z0github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpbb\x06proto3"
+	"\x06number\x18\x02 \x01(\x04R\x06numberB7Z5github.com/ha-dispatcher/ha-dispatcher/internal/fsmpbb\x06proto3"
 
 var (
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescOnce sync.Once
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData []byte
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescOnce sync.Once
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescData []byte
 )
 
-func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP() []byte {
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescOnce.Do(func() {
-		file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)))
+func file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescGZIP() []byte {
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescOnce.Do(func() {
+		file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDesc)))
 	})
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDescData
 }
 
-var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
-var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []any{
+var file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
+var file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_goTypes = []any{
 	(*Command)(nil),                // 0: hadispatcher.fsm.v1.Command
 	(*Answer)(nil),                 // 1: hadispatcher.fsm.v1.Answer
 	(*KeyValue)(nil),               // 2: hadispatcher.fsm.v1.KeyValue
@@ -11638,7 +11638,7 @@ var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []
 	(*Preemption)(nil),             // 112: hadispatcher.fsm.v1.Preemption
 	(*ExecutorRef)(nil),            // 113: hadispatcher.fsm.v1.ExecutorRef
 }
-var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []int32{
+var file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_depIdxs = []int32{
 	1,   // 0: hadispatcher.fsm.v1.Command.answer:type_name -> hadispatcher.fsm.v1.Answer
 	105, // 1: hadispatcher.fsm.v1.Answer.files:type_name -> hadispatcher.fsm.v1.File
 	5,   // 2: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
@@ -11751,12 +11751,12 @@ var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []
 	0,   // [0:105] is the sub-list for field type_name
 }
 
-func init() { file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() }
-func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
-	if File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto != nil {
+func init() { file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_init() }
+func file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_init() {
+	if File_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto != nil {
 		return
 	}
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71].OneofWrappers = []any{
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes[71].OneofWrappers = []any{
 		(*Record_Driver)(nil),
 		(*Record_Request)(nil),
 		(*Record_Node)(nil),
@@ -11772,17 +11772,17 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   114,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes,
-		DependencyIndexes: file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs,
-		MessageInfos:      file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes,
+		GoTypes:           file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_goTypes,
+		DependencyIndexes: file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_depIdxs,
+		MessageInfos:      file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_msgTypes,
 	}.Build()
-	File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto = out.File
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = nil
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = nil
+	File_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto = out.File
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_goTypes = nil
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_fsmpb_fsm_proto_depIdxs = nil
 }

@@ -1,5 +1,7 @@
 // Package httpclient is the transport of all clients of the nodes: that of the dispatcher, package remote, and the admin commands
 // of a service. It sends a request at most once, and has the rules for whether one that has failed may have been executed.
+//
+// [CopyChecksummed] verifies a backup while it is downloaded, and [WithArchiveChecksum] is its counterpart for the server.
 package httpclient
 
 import (
@@ -17,14 +19,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // Config says how a Client connects.
 type Config struct {
 	TLS            *tls.Config                           // optional
-	Dialer         dial.Dialer                           // default: TCP
+	Dialer         netutil.Dialer                        // default: TCP
 	Proxy          func(*http.Request) (*url.URL, error) // optional
 	ConnectTimeout time.Duration                         // for the connection, and again for its TLS handshake
 }
@@ -39,7 +41,7 @@ type Client struct {
 // HTTP/2, later requests would share the dead connection.
 func New(cfg Config) *Client {
 	t := &http.Transport{
-		Proxy: cfg.Proxy, DialContext: dial.ContextFunc(cfg.Dialer, net.Dialer{Timeout: cfg.ConnectTimeout}),
+		Proxy: cfg.Proxy, DialContext: netutil.DialFunc(cfg.Dialer, net.Dialer{Timeout: cfg.ConnectTimeout}),
 		TLSClientConfig: cfg.TLS.Clone(), TLSHandshakeTimeout: cfg.ConnectTimeout,
 		ExpectContinueTimeout: time.Second, MaxIdleConnsPerHost: 1024, IdleConnTimeout: 30 * time.Second,
 	}

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -45,7 +45,7 @@ func TestARequestIsSentOnceAndItsErrorSaysSo(t *testing.T) {
 		c := New(Config{})
 		t.Cleanup(c.Close)
 
-		r.URL = "http://" + port.Addr(t)
+		r.URL = "http://" + netutil.ReserveAddr(t)
 		err := send(t, c, r)
 		assert.ErrorContains(t, err, "refused")
 		assert.Equal(t, name+": it was sent without a connection", WasSent(err), false)

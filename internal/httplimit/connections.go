@@ -41,9 +41,23 @@ func NewConnections(limit int) *Connections {
 // OnStateChange is the http.Server.ConnState callback. It updates the table, and closes the evicted connection, if any,
 // outside the lock.
 func (t *Connections) OnStateChange(c net.Conn, state http.ConnState) {
-	victim := t.track(c, state)
+	closeAtOnce(t.track(c, state))
+}
+
+// CloseIdle closes the connections that serve no request. Call it when the server shuts down, which would otherwise wait five seconds
+// for those that have yet to send their first, although it no longer serves that.
+func (t *Connections) CloseIdle() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for e := t.idle.Front(); e != nil; e = e.Next() {
+		closeAtOnce(e.Value.(net.Conn))
+	}
+}
+
+// closeAtOnce closes a connection, unless it is nil.
+func closeAtOnce(victim net.Conn) {
 	if secure, ok := victim.(*tls.Conn); ok {
-		// This runs in the accept loop. Closing TLS could block on sending close_notify, which would stall new clients.
+		// This may run in the accept loop. Closing TLS could block on sending close_notify, which would stall new clients.
 		victim = secure.NetConn()
 	}
 	if victim != nil {

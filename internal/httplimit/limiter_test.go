@@ -154,3 +154,14 @@ func TestAnonymousClientsGetTheirHalfBackWhenTheyReleaseIt(t *testing.T) {
 	assert.Equal(t, "clients that are remembered", len(l.byClient), 0)
 	assert.Equal(t, "the whole half", l.TryAcquire(second, 5), true)
 }
+
+func TestCloseIdleLeavesOnlyTheRunningRequests(t *testing.T) {
+	table := NewConnections(8)
+	unused, busy := &connFrom{client: "192.0.2.1:1"}, &connFrom{client: "192.0.2.1:2"}
+	table.OnStateChange(unused, http.StateNew)
+	table.OnStateChange(busy, http.StateNew)
+	table.OnStateChange(busy, http.StateActive)
+	table.CloseIdle()
+	assert.Equal(t, "the connection without a request is closed", unused.closed, true)
+	assert.Equal(t, "the connection with a request is closed", busy.closed, false)
+}

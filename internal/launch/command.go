@@ -9,10 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -136,12 +135,12 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	hasSecrets := len(hidden)+len(expanded) > 0
 	if hasSecrets {
 		setup = append(setup, writeSecrets(f, b.secretsFileHead(f), expanded))
-		words = append(words, "--properties-file", f.file(secretsFile))
+		words = append(words, "--properties-file", f.file(SecretsFile))
 	}
 	words = append(words, b.primaryResource(f))
 	words = append(words, firstArgs...)
 	if !b.shortened {
-		setup = append(setup, bootstrap.Check(f.executable), " && ")
+		setup = append(setup, CheckCommand(f.executable), " && ")
 	}
 	if b.commandProvidesPlugin() {
 		setup = append(setup, b.pluginSetupCommand(f))
@@ -162,7 +161,7 @@ func (b *builder) preamble() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	commands := b.exports() + b.exportFrameworkID() + container.RequireSecretFiles(secrets) + b.unpackForCommand()
+	commands := b.exports() + b.exportFrameworkID() + spark.RequireSecretFiles(secrets) + b.unpackForCommand()
 	if !b.shortened {
 		commands = taskuser.DefaultHome + commands // first, because a placeholder may name HOME
 	}
@@ -233,7 +232,7 @@ func (b *builder) primaryResource(f sparkForm) string {
 		return "spark-internal" // spark-submit's word for no file
 	}
 	if b.isAppInContainer() {
-		return mesosutil.ShellPath(percent.Decode(strings.TrimPrefix(strings.TrimPrefix(b.desc.AppResource, "local:"), "//")))
+		return mesosutil.ShellPath(netutil.DecodePercent(strings.TrimPrefix(strings.TrimPrefix(b.desc.AppResource, "local:"), "//")))
 	}
 	return f.file(mesosutil.URIFileName(b.desc.AppResource))
 }
@@ -284,11 +283,11 @@ func (b *builder) supervisor() (string, error) {
 	case err != nil || b.shortened:
 		return "", err
 	case policy != nil:
-		return bootstrap.Supervisor(b.isInDocker()) + " ", nil
+		return supervisorScript(b.isInDocker()) + " ", nil
 	case !b.isInDocker() || b.withoutRelay || replacesItsShell.MatchString(command):
 		return "", nil
 	case killsItsGroup.MatchString(command):
 		return "", nil // only process 1 can go on after "kill 0"
 	}
-	return bootstrap.Relay() + " ", nil
+	return relayScript() + " ", nil
 }

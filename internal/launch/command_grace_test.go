@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 var withGrace = props{KeyKillGracePeriod: "10m"}
@@ -161,7 +161,7 @@ func TestADriverInDockerGetsItsStopSignalOnceAndKeepsItsExitStatus(t *testing.T)
 			cmd := s.driver(t, forms["Docker"])
 			cmd.Stderr = nil
 			assert.NoError(t, cmd.Start())
-			wait.Until(t, "the job to start", func() bool { return s.has("ready") })
+			testutil.WaitUntil(t, "the job to start", func() bool { return s.has("ready") })
 			assert.NoError(t, cmd.Process.Signal(c.signal))
 			_ = cmd.Wait()   // its status is checked below
 			_ = cmd.Cancel() // fails if no process is left

@@ -2,7 +2,6 @@ package launch
 
 import (
 	"cmp"
-	"io"
 	"regexp"
 	"strings"
 	"time"
@@ -33,24 +32,6 @@ const (
 	mesosScheme         = "mesos://"
 	executorURIVariable = "SPARK_EXECUTOR_URI" // the client's alternative to spark.executor.uri
 )
-
-// Conf is an immutable set of Spark properties, from NewConf or ReadConf. The zero value is empty.
-// Lookup and Text return a property, Map returns all of them, and With returns a Conf with additional
-// properties.
-type Conf = sparkconf.Conf
-
-// NewConf returns a Conf with a copy of properties.
-func NewConf(properties map[string]string) Conf { return sparkconf.New(properties) }
-
-// ReadConf reads a properties file of up to 1 MiB, such as spark-defaults.conf. Like
-// Spark, it ignores keys that do not start with "spark.".
-func ReadConf(r io.Reader) (Conf, error) {
-	properties, err := sparkconf.ParseProperties(r)
-	if err != nil {
-		return Conf{}, err
-	}
-	return sparkconf.View(properties), nil
-}
 
 // DispatcherConf is the part of a dispatcher's configuration that applies to
 // every driver. ParseDispatcherConf creates it; it is not modified afterwards.
@@ -95,8 +76,8 @@ type DispatcherConf struct {
 	// Redaction matches secret properties. nil means the default of spark.redaction.regex;
 	// an empty pattern only hides credentials in URLs.
 	Redaction *regexp.Regexp
-	// TaskUser is the Unix user of drivers; empty means the user that Mesos has for the framework. With it, drivers have no secret
-	// files, and images only in Docker, as far as spark.mesos.dispatcher.docker.* allows, which ParseDispatcherConf reads.
+	// TaskUser is the Unix user of drivers; empty means the user that Mesos has for the framework. If it is set, drivers
+	// cannot have secret files, and can use images only with Docker and as far as spark.mesos.dispatcher.docker.* allows.
 	TaskUser string
 
 	docker taskuser.DockerRules
@@ -113,7 +94,7 @@ func (d DispatcherConf) withDefaults() DispatcherConf {
 // ParseDispatcherConf parses a dispatcher's configuration. sparkHomeEnv is
 // SPARK_HOME from the dispatcher's environment, the last fallback for
 // `spark.home`. `spark.master` is required. The error is an *InvalidError.
-func ParseDispatcherConf(conf Conf, sparkHomeEnv string) (DispatcherConf, error) {
+func ParseDispatcherConf(conf sparkconf.Conf, sparkHomeEnv string) (DispatcherConf, error) {
 	d := DispatcherConf{
 		Master:           trimSchemes(sparkconf.Master.Get(conf)),
 		DriverMaster:     sparkconf.DriverMaster.Get(conf),

@@ -6,7 +6,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -29,7 +29,7 @@ func (d *Description) checkContainer(defaults DispatcherConf, conf sparkconf.Con
 	}
 	for _, target := range targets {
 		secrets, err := mesosutil.ParseSecrets(conf.Lookup, target)
-		if err = cmp.Or(err, container.Check(c, secrets)); err != nil {
+		if err = cmp.Or(err, spark.CheckContainer(c, secrets)); err != nil {
 			return asInvalid(err, "")
 		}
 	}
@@ -88,7 +88,7 @@ func (b *builder) imageForm() sparkForm {
 		home = mesosutil.ShellPath(submittedHome)
 	}
 	return sparkForm{
-		setup: container.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + imageHome + "=$PWD; " +
+		setup: spark.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + imageHome + "=$PWD; " +
 			"[ -e bin/spark-submit ] || { " + imageHome + "=$(cd " + home + ` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; `,
 		executable: `"$` + imageHome + `"/bin/spark-submit`,
 		home:       "$" + imageHome,
@@ -106,7 +106,7 @@ func (b *builder) secretVariables() ([]mesos.Environment_Variable, error) {
 	if err != nil {
 		return nil, asInvalid(err, "")
 	}
-	variables, err := container.SecretVariables(c, secrets)
+	variables, err := spark.SecretVariables(c, secrets)
 	return variables, asInvalid(err, "")
 }
 

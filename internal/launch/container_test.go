@@ -10,7 +10,6 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -134,12 +133,12 @@ func TestContainersThatCannotWorkAreRefused(t *testing.T) {
 func TestADriverInAnImageNeedsNoWritableSandbox(t *testing.T) {
 	image := dockerfixture.NewImage(t, false)
 	spark := filepath.Join(image.WorkDir, "spark")
-	image.Add(filepath.Join(spark, "bin/spark-submit"), "#!/bin/sh\ncat app.jar "+secretsFile+" && ls env\n")
+	image.Add(filepath.Join(spark, "bin/spark-submit"), "#!/bin/sh\ncat app.jar "+SecretsFile+" && ls env\n")
 	image.Add(filepath.Join(image.Sandbox, "app.jar"), "application")
 	image.Add(filepath.Join(image.Sandbox, archiveDirectory+"0.zip"), string(zipped(t, "python")))
 	info := task(t, home(t), inImage(props{"spark.my.token": "hush", sparkconf.Archives.Name: "http://h/env.zip#env"}))
 	assert.Elements(t, "what the driver printed", strings.Fields(image.Run(info.Command, "SPARK_HOME="+spark)),
-		[]string{"application", bootstrap.SecretsHeading, "spark.my.token=hush", "python"})
+		[]string{"application", SecretsHeading, "spark.my.token=hush", "python"})
 }
 
 func TestArchivesThatSparkOpensAreCopiedFromTheCache(t *testing.T) {
@@ -272,7 +271,8 @@ func TestAnAgentMustMeetEveryRequirement(t *testing.T) {
 		{props{"spark.driver.cores": "2"}, true}, {props{"spark.driver.cores": "3"}, false}, {props{"spark.driver.memory": "2g"}, false},
 		{props{KeyConstraints: "rack:a"}, false},
 	} {
-		assert.Equal(t, fmt.Sprint(c.p), a.Meets(required(t, submission(c.p)).List()), c.want)
+		isUnmet := func(r Requirement) bool { return !r.Met(a) }
+		assert.Equal(t, fmt.Sprint(c.p), !slices.ContainsFunc(required(t, submission(c.p)).List(), isUnmet), c.want)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 func TestSecretsStayOutOfTheCommandLineUnlessAskedFor(t *testing.T) {
@@ -25,24 +27,7 @@ func TestSecretsStayOutOfTheCommandLineUnlessAskedFor(t *testing.T) {
 	}
 }
 
-func TestConfIsReadFromAMapOrAFile(t *testing.T) {
-	properties := map[string]string{"spark.master": "m:1"}
-	fromMap := NewConf(properties)
-	clear(properties)
-	fromFile, err := ReadConf(strings.NewReader("# the cluster\nspark.master  mesos://m:1\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []Conf{fromMap, fromFile} {
-		if d, err := ParseDispatcherConf(c, ""); err != nil || d.Master != "m:1" {
-			t.Errorf("master = %q, %v, want m:1", d.Master, err)
-		}
-	}
-	if _, err := ReadConf(strings.NewReader(`spark.master \u12`)); err == nil {
-		t.Error("a broken escape was accepted")
-	}
-	for _, c := range []Conf{{}, NewConf(nil)} {
-		_, err = ParseDispatcherConf(c, "")
-		wantInvalid(t, err, "spark.master")
-	}
+func TestADispatcherWithoutAMasterIsInvalid(t *testing.T) {
+	_, err := ParseDispatcherConf(sparkconf.New(nil), "")
+	wantInvalid(t, err, "spark.master")
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -31,9 +32,9 @@ const (
 
 // Describe checks a submission and returns the description to store. It detects
 // everything that could make a later launch fail, and returns it as an
-// *InvalidError. Warnings are about properties without effect: unknown
-// `spark.mesos.*` keys, keys of the dispatcher's own configuration, and secrets
-// without a destination.
+// *InvalidError. Warnings are about settings that have no effect or may not work as
+// intended, such as unknown `spark.mesos.*` keys, secrets without a destination,
+// and files that agents may not find.
 //
 // It does not keep references to s or its maps and slices.
 func Describe(defaults DispatcherConf, s Submission) (*Description, []Warning, error) {
@@ -289,7 +290,7 @@ func (d *Description) readServerPort(defaults DispatcherConf, conf sparkconf.Con
 func (d *Description) isSparksServer() bool { return d.AppResource == "" && d.Command == "" }
 
 // checkTexts limits the size of the submission, and refuses characters that neither a command line nor an environment
-// can contain.
+// can contain. The log stores only valid UTF-8.
 func checkTexts(s Submission) error {
 	size := 0
 	// Maps are iterated in random order; choosing the smallest key makes the
@@ -304,6 +305,9 @@ func checkTexts(s Submission) error {
 		size += len(text)
 		if strings.IndexByte(text, 0) >= 0 {
 			record(&InvalidError{Key: key, Reason: "the text has a NUL byte, which a command line cannot contain"})
+		}
+		if !utf8.ValidString(text) {
+			record(&InvalidError{Key: key, Reason: "the text is not valid UTF-8"})
 		}
 	}
 	check("appResource", s.AppResource)

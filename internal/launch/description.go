@@ -56,7 +56,7 @@ type Description struct {
 }
 
 // Conf returns the submitted properties.
-func (d *Description) Conf() Conf { return sparkconf.View(AsMap(d.Properties)) }
+func (d *Description) Conf() sparkconf.Conf { return sparkconf.View(AsMap(d.Properties)) }
 
 // ClassPath returns the entries of `spark.driver.extraClassPath`, for display.
 func (d *Description) ClassPath() []string {
@@ -68,16 +68,10 @@ func (d *Description) LibraryPath() []string {
 	return splitPath(d.Property(sparkconf.DriverLibraryPath.Name))
 }
 
-// JavaOptions returns what Spark records as the driver's Java options, for
-// display: -Dkey=value for each property, then the words of
-// `spark.driver.defaultJavaOptions` and `spark.driver.extraJavaOptions`. They
-// may contain secrets.
-func (d *Description) JavaOptions() []string {
-	return d.javaOptions(func(words []string) []string { return words })
-}
-
-// javaOptions returns the JavaOptions after passing them through convert. It converts the words of each property
-// separately, so that a word in one property cannot make a word in the next look like a secret.
+// javaOptions returns what Spark records as the driver's Java options, for display: -Dkey=value for each property, then
+// the words of spark.driver.defaultJavaOptions and spark.driver.extraJavaOptions. They may contain secrets, so it passes
+// them through convert. It converts the words of each property separately, so that a word in one property cannot make a
+// word in the next look like a secret.
 func (d *Description) javaOptions(convert func(words []string) []string) []string {
 	out := make([]string, 0, len(d.Properties))
 	for _, p := range d.Properties {

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // misleadingWords look as if a secret followed them.
@@ -86,7 +86,7 @@ func TestNoOtherFieldCanUnhideASecret(t *testing.T) {
 		"Java option":   {Properties: []KV{{sparkconf.DriverJavaOptions.Name, "-Ddb.password=" + secret}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range slow.Sample[uint64](100, 500) {
+			for seed := range testutil.Sample[uint64](100, 500) {
 				dice := rand.New(rand.NewPCG(seed, 0))
 				d := alone
 				d.Name = "load-" + secret

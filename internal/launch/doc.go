@@ -9,6 +9,9 @@
 // chosen placement. The package does no I/O, does not read the clock and keeps
 // no state, so the same arguments yield the same result on every node.
 //
+// The shell scripts beside the code are parts of the command. They check for Spark and Java, download the plug-in,
+// and supervise the driver. [DownloadHasFailed] recognizes a task whose download has failed.
+//
 // # The command
 //
 //	<executable> <options> <application file> <arguments>

@@ -5,13 +5,14 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
 func Example() {
-	conf, _ := launch.ParseDispatcherConf(launch.NewConf(map[string]string{
+	conf, _ := launch.ParseDispatcherConf(sparkconf.New(map[string]string{
 		"spark.master": "mesos://master:5050",
 		"spark.home":   "/opt/spark",
 	}), "")

@@ -9,8 +9,8 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -85,7 +85,7 @@ func newListedFile(key, entry string) listedFile {
 	case key == sparkconf.Jars.Name:
 		uri = entry
 	case alias != "":
-		return listedFile{uri, percent.Decode(alias)}
+		return listedFile{uri, netutil.DecodePercent(alias)}
 	}
 	return listedFile{uri, mesosutil.URIFileName(uri)}
 }
@@ -176,7 +176,7 @@ func (b *builder) keepArchiveCopies(uris []mesos.CommandInfo_URI) []mesos.Comman
 	opened, unpacked := canonicalURIs(append(b.openedBySpark(), b.desc.AppResource)), b.explicitURIs()
 	for i, entry := range uris {
 		switch {
-		case !entry.GetCache() || !container.UnpackedByMesos(entry.Value) || !opened[canonicalURI(entry.Value)]:
+		case !entry.GetCache() || !spark.UnpackedByMesos(entry.Value) || !opened[canonicalURI(entry.Value)]:
 		case unpacked[canonicalURI(entry.Value)]: // needed in both forms
 			uris[i].Cache = new(false)
 		default:
@@ -193,7 +193,7 @@ func (b *builder) explicitURIs() map[string]bool {
 }
 
 // isArchive reports whether Mesos' fetcher would unpack the file at uri.
-func isArchive(uri string) bool { return container.UnpackedByMesos(mesosutil.URIFileName(uri)) }
+func isArchive(uri string) bool { return spark.UnpackedByMesos(mesosutil.URIFileName(uri)) }
 
 // canonicalURIs returns the set of the canonical forms of these URIs, as Mesos gets them.
 func canonicalURIs(uris []string) map[string]bool {
@@ -307,7 +307,7 @@ func (b *builder) unpackForCommand() string {
 	if command == "" || !inImage {
 		return command
 	}
-	return container.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + command
+	return spark.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + command
 }
 
 // runInSandbox returns f with a change to the sandbox, if the driver has files or archives there that it expects in its

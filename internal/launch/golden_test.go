@@ -15,9 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -71,9 +70,9 @@ func improved(line string, d *Description) string {
 }
 
 func startInImage(home string) string {
-	return exitAtSIGTERM + container.WritableSandbox("") +
+	return exitAtSIGTERM + spark.WritableSandbox("") +
 		`ha_dispatcher_spark=$PWD; [ -e bin/spark-submit ] || { ha_dispatcher_spark=$(cd ` + home +
-		` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; exec ` + bootstrap.Relay() +
+		` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; exec ` + relayScript() +
 		` "$ha_dispatcher_spark"/bin/spark-submit `
 }
 

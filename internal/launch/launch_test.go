@@ -13,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -237,7 +236,7 @@ func TestDriversGetExecutorsFromTheNodes(t *testing.T) {
 	}
 	text, uris := got.Command.GetValue(), uriValues(t, got, false)
 	for _, want := range []string{
-		" --master spark+mesos://h1:7077,https://h2:7077 ", " --jars ./ha-dispatcher-spark.jar" + bootstrap.AgentJars + " ", "client.ca=/ca.pem ",
+		" --master spark+mesos://h1:7077,https://h2:7077 ", " --jars ./ha-dispatcher-spark.jar" + AgentJars + " ", "client.ca=/ca.pem ",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("command line = %s, want it to contain %q", text, want)
@@ -329,9 +328,9 @@ func TestDescriptionIsPlainSortedData(t *testing.T) {
 	if !cmp.Equal(d.LibraryPath(), []string{"/l"}) {
 		t.Errorf("LibraryPath = %q, want /l", d.LibraryPath())
 	}
-	opts := d.JavaOptions()
+	opts := d.javaOptions(slices.Clone)
 	if !cmp.Equal(opts[len(opts)-3:], []string{"-Da=b", `-Dx=a "b"`, "c d"}) || opts[0] != "-Da=1" {
-		t.Errorf(`JavaOptions = %q, want -Da=1 first, and -Da=b, '-Dx=a "b"' and 'c d' last`, opts)
+		t.Errorf(`Java options = %q, want -Da=1 first, and -Da=b, '-Dx=a "b"' and 'c d' last`, opts)
 	}
 }
 

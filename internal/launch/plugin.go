@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -72,9 +71,9 @@ func (b *builder) pluginSetupCommand(f sparkForm) string {
 	dir, file := "$"+pluginDirectory, b.pluginJar(f)
 	var write string
 	if b.bootstraps() {
-		write = bootstrap.Download{
+		write = DownloadCommand{
 			Jar: b.conf.Bootstrap, Directory: dir, File: file, SparkSubmit: f.executable,
-			URLs: b.pluginSources(), Hashes: b.placement.PluginHashes, RetryFor: bootstrap.RetryFor,
+			URLs: b.pluginSources(), Hashes: b.placement.PluginHashes, RetryFor: DownloadRetryFor,
 		}.Command()
 	} else {
 		write = mesosutil.WriteFile(b.conf.Plugin, file)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/launch/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -134,12 +133,9 @@ func (b *builder) exports() (command string) {
 	return command
 }
 
-const (
-	// secretsVariable passes secret properties to the command. The prefix
-	// SPARK_ distinguishes it from a submitter's own variables.
-	secretsVariable = "SPARK_DISPATCHER_PROPERTIES"
-	secretsFile     = bootstrap.SecretsFile
-)
+// secretsVariable passes secret properties to the command. The prefix
+// SPARK_ distinguishes it from a submitter's own variables.
+const secretsVariable = "SPARK_DISPATCHER_PROPERTIES"
 
 // writeSecrets returns the command that writes the secret properties to a file that only the driver's user can read. A
 // failure stops the launch.
@@ -155,7 +151,7 @@ func writeSecrets(f sparkForm, head string, expanded []KV) string {
 		writeProperty(&key, p.Key, true)
 		lines += "printf %s= " + mesosutil.ShellWord(key.String()) + "; printf '%s\\n' " + variableWord(p.Value) + " | " + escapeProperty + "; "
 	}
-	return `(umask 077; { ` + head + `; ` + lines + `} > ` + f.file(secretsFile) + `) && `
+	return `(umask 077; { ` + head + `; ` + lines + `} > ` + f.file(SecretsFile) + `) && `
 }
 
 // escapeProperty is the shell filter that escapes a value of one or more lines for a properties file, as writeProperty
@@ -204,11 +200,11 @@ func writeProperty(b *strings.Builder, text string, isKey bool) {
 }
 
 // keepAgentConf returns the command that adds the agent's settings to --properties-file and --jars, or "" if the launch
-// replaces none of them. It must be the last command before spark-submit; see bootstrap.Settings.
+// replaces none of them. It must be the last command before spark-submit; see settingsCommand.
 func (b *builder) keepAgentConf(f sparkForm, hasSecrets bool) string {
-	s := bootstrap.Settings{Sandbox: f.sandbox, SparkSubmit: f.executable}
+	s := settingsCommand{Sandbox: f.sandbox, SparkSubmit: f.executable}
 	if hasSecrets && !b.shortened {
-		s.Secrets = f.file(secretsFile)
+		s.Secrets = f.file(SecretsFile)
 	}
 	if b.addsToAgentJars(f) {
 		s.Plugin = b.pluginJar(f)
@@ -225,7 +221,7 @@ func (b *builder) keepAgentConf(f sparkForm, hasSecrets bool) string {
 func (b *builder) secretsFileHead(f sparkForm) string {
 	switch {
 	case !b.shortened:
-		return "echo " + mesosutil.ShellWord(bootstrap.SecretsHeading)
+		return "echo " + mesosutil.ShellWord(SecretsHeading)
 	case strings.ContainsAny(f.home, `"'~`): // the expansion below cannot contain these
 		return "cat " + f.home + "/conf/spark-defaults.conf 2>/dev/null"
 	}
@@ -249,7 +245,7 @@ func (b *builder) addedJars(f sparkForm) []string {
 		return nil
 	}
 	if b.addsToAgentJars(f) {
-		jar += bootstrap.AgentJars
+		jar += AgentJars
 	}
 	return []string{jar}
 }

@@ -21,8 +21,9 @@ func TestSecretPropertiesStayOutOfTheCommandLine(t *testing.T) {
 	p := props{"spark.hadoop.fs.s3a.secret.key": "hunter2", "spark.x": "y"}
 	c := conf(t, props{"spark.master": "m:1", "spark.home": "/s", "spark.mesos.dispatcher.driverDefault.spark.my.password": "swordfish"})
 	got := task(t, c, submission(p))
-	if l := got.Command.GetValue(); strings.Contains(l, "hunter2") || strings.Contains(l, "swordfish") || !strings.Contains(l, "--properties-file ./"+secretsFile+" ./app.jar") {
-		t.Errorf("command line = %s, want no secrets, and --properties-file ./%s before the jar", l, secretsFile)
+	if l := got.Command.GetValue(); strings.Contains(l, "hunter2") || strings.Contains(l, "swordfish") ||
+		!strings.Contains(l, "--properties-file ./"+SecretsFile+" ./app.jar") {
+		t.Errorf("command line = %s, want no secrets, and --properties-file ./%s before the jar", l, SecretsFile)
 	}
 	env := variables(got)
 	last := env[len(env)-1]
@@ -64,7 +65,7 @@ func TestCommandLinesReachSparkSubmit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	script := "#!/bin/sh\nprintf '%s\\0' \"$@\"\nls -l " + filepath.Join(root, "sandbox", secretsFile) + " >&2\n"
+	script := "#!/bin/sh\nprintf '%s\\0' \"$@\"\nls -l " + filepath.Join(root, "sandbox", SecretsFile) + " >&2\n"
 	write(t, filepath.Join(spark, "bin", "spark-submit"), script, 0o755)
 	write(t, filepath.Join(spark, "conf", "spark-defaults.conf"), "spark.from.defaults 1\nspark.my.token old", 0o644)
 	tests := map[string]struct {
@@ -108,7 +109,7 @@ func TestCommandLinesReachSparkSubmit(t *testing.T) {
 			if joined := strings.Join(words, "\n"); strings.Contains(joined, "hunter") || !strings.Contains(joined, "spark.evil=a\nb;`echo no`") {
 				t.Errorf("spark-submit got %q, want no secret, and spark.evil unchanged", words)
 			}
-			f, err := os.Open(filepath.Join(root, "sandbox", secretsFile))
+			f, err := os.Open(filepath.Join(root, "sandbox", SecretsFile))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -148,8 +149,8 @@ func TestEveryFormKeepsTheAgentsSettings(t *testing.T) {
 			if want := "-Dspark.of.agent=1 -Dspark.mesos.driver.frameworkId=f"; got.Args[0] != want {
 				t.Errorf("SPARK_SUBMIT_OPTS = %q, want %q", got.Args[0], want)
 			}
-			file, err := ReadConf(strings.NewReader(output(t, s.shell(t, "cat "+secretsFile))))
-			if diff := cmp.Diff(props{"spark.jars": "/site.jar", "spark.my.password": "mine"}, file.Map()); diff != "" || err != nil {
+			file, err := sparkconf.ParseProperties(strings.NewReader(output(t, s.shell(t, "cat "+SecretsFile))))
+			if diff := cmp.Diff(props{"spark.jars": "/site.jar", "spark.my.password": "mine"}, file); diff != "" || err != nil {
 				t.Errorf("properties file: error %v, difference (-want +got):\n%s", err, diff)
 			}
 		})

@@ -2,12 +2,11 @@ package launch
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -35,7 +34,7 @@ func (d *Description) Requirements() (Requirements, error) {
 		if err != nil {
 			return Requirements{}, asInvalid(err, "")
 		}
-		ports = container.WithHostPorts(ports, c)
+		ports = spark.WithHostPorts(ports, c)
 	}
 	return Requirements{
 		CPUs:        d.Cores,
@@ -57,11 +56,6 @@ type Agent struct {
 // SetFree replaces the free resources.
 func (a *Agent) SetFree(resources []mesos.Resource) {
 	a.Resources, a.Free = resources, AmountsIn(resources)
-}
-
-// Meets reports whether the agent meets all requirements.
-func (a *Agent) Meets(requirements []Requirement) bool {
-	return !slices.ContainsFunc(requirements, func(r Requirement) bool { return !r.Met(a) })
 }
 
 // Requirement is a condition that an agent must meet to run a driver.
@@ -158,7 +152,7 @@ func (r Requirements) Carve(resources []mesos.Resource, order mesosutil.Partitio
 	return rest, append(used, ports...), true
 }
 
-// Amounts are quantities of the scalar resources. Package placement indexes them, so that it need not
+// Amounts are quantities of the scalar resources. The planner indexes them, so that it need not
 // compare every driver with every agent.
 type Amounts struct{ CPUs, MemMiB, GPUs float64 }
 

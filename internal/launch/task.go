@@ -16,7 +16,6 @@ import (
 type Placement struct {
 	TaskID      string
 	AgentID     string
-	Hostname    string           // the agent's host name; not part of the task
 	FrameworkID string           // the driver's own, which is also its Spark application id; not the dispatcher's
 	Attempt     int              // the attempt's number; successive attempts fetch the plug-in from different nodes
 	Resources   []mesos.Resource // already taken from the offer
@@ -46,7 +45,7 @@ type builder struct {
 	submitted    sparkconf.Conf // the submission's properties, without the driver defaults
 	hideSecrets  bool           // secret properties stay out of the command line; set by build
 	shortened    bool           // the submission leaves no space for the optional scripts
-	withoutRelay bool           // it leaves none for bootstrap.Relay, which is the first to go
+	withoutRelay bool           // it leaves none for relayScript, which is the first to go
 }
 
 // Task builds the task of an attempt. It cannot fail for a description that Describe has accepted with the same conf.

@@ -8,7 +8,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/fetch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
@@ -39,7 +39,7 @@ func (b *builder) resolveUploads(uris []mesos.CommandInfo_URI) []mesos.CommandIn
 		if rest, uploaded := strings.CutPrefix(entry.Value, uploadref.Prefix); uploaded {
 			sum, name, _ := strings.Cut(rest, "/")
 			name = cmp.Or(entry.GetOutputFile(), name)
-			packed := container.UnpackedByMesos(name) || path.Ext(name) == ".gz"
+			packed := spark.UnpackedByMesos(name) || path.Ext(name) == ".gz"
 			// A bundled file needs its own URL only if Mesos has to unpack it.
 			if seen[name] || (inBundle[name] && (!packed || !entry.GetExtract())) {
 				continue

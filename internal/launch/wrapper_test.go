@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
@@ -102,11 +103,11 @@ func TestAWrapperRunsOnceAndKeepsItsSettings(t *testing.T) {
 			if got := lastOption(strings.Split(out, "\n"), "--jars"); got != "./ha-dispatcher-spark.jar,"+tc.jars || strings.Contains(out, "mine") {
 				t.Errorf("arguments = %q, want the plug-in, %s and no secret", out, tc.jars)
 			}
-			file, err := ReadConf(strings.NewReader(s.read(t, secretsFile)))
-			if diff := cmp.Diff(want, file.Map()); diff != "" || err != nil {
+			file, err := sparkconf.ParseProperties(strings.NewReader(s.read(t, SecretsFile)))
+			if diff := cmp.Diff(want, file); diff != "" || err != nil {
 				t.Errorf("properties file: error %v, difference (-want +got):\n%s", err, diff)
 			}
-			if info, err := os.Stat(s.path(secretsFile)); err != nil || info.Mode().Perm() != 0o600 {
+			if info, err := os.Stat(s.path(SecretsFile)); err != nil || info.Mode().Perm() != 0o600 {
 				t.Errorf("properties file: %v, %v, want mode 0600", info, err)
 			}
 		})
@@ -127,7 +128,7 @@ func TestAWrapperNeverSeesAFailedJobSucceed(t *testing.T) {
 
 func TestASparkSubmitWithoutSparkClassGetsTheSettingsAroundIt(t *testing.T) {
 	s := newSandbox(t, "")
-	s.wrap(t, "/bin/sh", `echo "$@"; cat `+secretsFile)
+	s.wrap(t, "/bin/sh", `echo "$@"; cat `+SecretsFile)
 	got := output(t, s.driver(t, forms["wrapper"], pluginAndSecret))
 	if !strings.Contains(got, "-spark.jar,local:/usr/conf.jar ") || !strings.Contains(got, "spark.from usr/conf") {
 		t.Errorf("arguments and properties = %q, want those of usr/conf", got)
@@ -135,7 +136,7 @@ func TestASparkSubmitWithoutSparkClassGetsTheSettingsAroundIt(t *testing.T) {
 }
 
 func TestTheDriverGetsTheAgentsBashEnv(t *testing.T) {
-	const printHook = `env | grep -e ^BASH_ENV -e ^ha_dispatcher_; grep spark.from ` + secretsFile
+	const printHook = `env | grep -e ^BASH_ENV -e ^ha_dispatcher_; grep spark.from ` + SecretsFile
 	for _, tc := range []struct{ variable, script, want string }{
 		{"", "", "spark.from spark-3/conf\n"},
 		{"missing", "", "BASH_ENV=missing\nspark.from spark-3/conf\n"},
@@ -168,17 +169,17 @@ func TestTheAgentsBashEnvCanStopTheDriver(t *testing.T) {
 }
 
 func TestAWrappersEditsOfThePropertiesStay(t *testing.T) {
-	s := newSandbox(t, "cat "+secretsFile)
-	edit := `{ echo spark.added 1; grep -v '^#' ` + secretsFile + `; } >edited; cat edited >` + secretsFile + "; "
+	s := newSandbox(t, "cat "+SecretsFile)
+	edit := `{ echo spark.added 1; grep -v '^#' ` + SecretsFile + `; } >edited; cat edited >` + SecretsFile + "; "
 	s.wrap(t, "/bin/sh", edit+startSpark+` "$@"`)
-	file, err := ReadConf(strings.NewReader(output(t, s.driver(t, forms["wrapper"], pluginAndSecret))))
-	if got := file.Map(); err != nil || got["spark.added"] != "1" || got["spark.my.password"] != "mine" {
-		t.Errorf("properties = %v, %v, want the wrapper's line and the secret", got, err)
+	file, err := sparkconf.ParseProperties(strings.NewReader(output(t, s.driver(t, forms["wrapper"], pluginAndSecret))))
+	if err != nil || file["spark.added"] != "1" || file["spark.my.password"] != "mine" {
+		t.Errorf("properties = %v, %v, want the wrapper's line and the secret", file, err)
 	}
 }
 
 func TestASecondRunInASandboxGetsTheSettingsToo(t *testing.T) {
-	s := newSandbox(t, "cat "+secretsFile)
+	s := newSandbox(t, "cat "+SecretsFile)
 	s.wrap(t, "/bin/sh", startSpark+` "$@"`)
 	for range 2 {
 		if got := output(t, s.driver(t, forms["wrapper"], pluginAndSecret)); !strings.Contains(got, "spark.from spark-3/conf") {
@@ -188,7 +189,7 @@ func TestASecondRunInASandboxGetsTheSettingsToo(t *testing.T) {
 }
 
 func TestBashInPosixModeGetsTheSettingsAroundSparkSubmit(t *testing.T) {
-	s := newSandbox(t, "cat "+secretsFile)
+	s := newSandbox(t, "cat "+SecretsFile)
 	s.wrap(t, "/bin/sh", startSpark+` "$@"`)
 	cmd := s.driver(t, forms["wrapper"], pluginAndSecret)
 	cmd.Env = append(cmd.Env, "POSIXLY_CORRECT=1")

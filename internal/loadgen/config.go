@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -132,7 +132,7 @@ func (c Config) parseServers() (urls []*url.URL, _ error) {
 		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 			return nil, fmt.Errorf("server %q: must be http://host:port, with an optional path prefix", s)
 		}
-		if !c.AnyHost && !address.IsLoopback(u.Hostname()) {
+		if !c.AnyHost && !netutil.IsLoopback(u.Hostname()) {
 			return nil, fmt.Errorf("server %s is not on this machine; add --any-host if you really want to put load on it", s)
 		}
 		urls = append(urls, u)
@@ -140,10 +140,10 @@ func (c Config) parseServers() (urls []*url.URL, _ error) {
 	return urls, nil
 }
 
-// usualCount is the number of usualProperties, and of those that spark-submit always sends.
+// usualCount is the default number of properties: those that spark-submit always sends, plus usualProperties.
 const usualCount = 25
 
-// usualProperties are such as a team's spark-defaults.conf has. None of them keeps a shell command from running.
+// usualProperties are typical of a team's spark-defaults.conf. None of them keeps a shell command from running.
 //
 //go:embed usual.conf
 var usualProperties string

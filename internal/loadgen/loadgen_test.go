@@ -19,13 +19,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 // server imitates a dispatcher for the load generator. It loses the submissions
 // for whose number loses returns true.
@@ -181,7 +181,8 @@ func TestFailedRequestsCountAsRefusedOrUnknown(t *testing.T) {
 }
 
 func TestAClientOfADeadServerGoesOnToTheNext(t *testing.T) {
-	r := mustRun(t, loadgen.Config{Servers: []string{"http://" + port.Addr(t), start(t, &server{})}, Load: loadgen.Load{Clients: 1, Count: 10}})
+	r := mustRun(t, loadgen.Config{Servers: []string{"http://" + netutil.ReserveAddr(t), start(t, &server{})},
+		Load: loadgen.Load{Clients: 1, Count: 10}})
 	if r.Submit.OK != 9 || r.Submit.Refused != 1 {
 		t.Errorf("submissions = %+v, want 9 OK and 1 refused", r.Submit)
 	}

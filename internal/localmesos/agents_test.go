@@ -13,8 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // If a task ends during the partition, the update arrives afterwards. If a
@@ -30,9 +29,9 @@ func TestAPartitionedAgentCatchesUpWhenItReturns(t *testing.T) {
 	m.LoseAgent(ends.AgentID)
 	f.until("ends", mesos.TASK_UNREACHABLE)
 	writeFile(t, ends.Sandbox+"/go")
-	wait.Until(t, "the end of the task", func() bool { return !procs.Alive(ends.PID) && viewOf(t, m, "ends").Unacked == 1 })
+	testutil.WaitUntil(t, "the end of the task", func() bool { return !testutil.IsAlive(ends.PID) && viewOf(t, m, "ends").Unacked == 1 })
 	g.call(&scheduler.Call{Type: scheduler.Call_TEARDOWN})
-	if !procs.Alive(stays.PID) {
+	if !testutil.IsAlive(stays.PID) {
 		t.Error("the teardown reached a partitioned agent")
 	}
 	m.ReturnAgent(ends.AgentID)

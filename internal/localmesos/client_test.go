@@ -25,8 +25,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -39,7 +38,7 @@ func TestMain(m *testing.M) {
 		runTestExecutor()
 		return
 	}
-	goleak.VerifyTestMain(m, wait.Closing)
+	goleak.VerifyTestMain(m, testutil.IgnoreClosing)
 }
 
 const (
@@ -393,7 +392,7 @@ func viewOf(t *testing.T, m *localmesos.Mesos, task string) localmesos.TaskView 
 // pidsIn waits until a file lists n processes.
 func pidsIn(t *testing.T, file string, n int) (pids []int) {
 	t.Helper()
-	wait.Until(t, fmt.Sprint(n, " processes in ", file), func() bool {
+	testutil.WaitUntil(t, fmt.Sprint(n, " processes in ", file), func() bool {
 		b, _ := os.ReadFile(file)
 		pids = nil
 		for _, s := range strings.Fields(string(b)) {
@@ -409,7 +408,7 @@ func pidsIn(t *testing.T, file string, n int) (pids []int) {
 func gone(t *testing.T, pids ...int) {
 	t.Helper()
 	for _, pid := range pids {
-		wait.Until(t, fmt.Sprintf("end of %d of %v", pid, pids), func() bool { return !procs.Alive(pid) })
+		testutil.WaitUntil(t, fmt.Sprintf("end of %d of %v", pid, pids), func() bool { return !testutil.IsAlive(pid) })
 	}
 }
 

@@ -13,10 +13,10 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // states are what Mesos says about a task that it does not have.
@@ -34,19 +34,20 @@ func (f *framework) wantAnswer(agent string, state mesos.TaskState, message stri
 }
 
 // wantAgent waits until an operator sees an agent in a state, and returns it.
-func wantAgent(t *testing.T, m eachMesos, id string, state operator.State) (found operator.Agent) {
+func wantAgent(t *testing.T, m eachMesos, id string, state mesosapi.State) (found mesosapi.Agent) {
 	t.Helper()
-	master := &operator.Client{Master: func() string { return "http://" + m.addr }}
-	wait.Until(t, id+" is "+string(state), func() bool {
+	master := &mesosapi.Client{Master: func() string { return "http://" + m.addr }}
+	testutil.WaitUntil(t, id+" is "+string(state), func() bool {
 		agents, err := master.Agents(t.Context())
 		assert.NoError(t, err)
-		i := slices.IndexFunc(agents, func(a operator.Agent) bool { return a.ID == id })
+		i := slices.IndexFunc(agents, func(a mesosapi.Agent) bool { return a.ID == id })
 		if i >= 0 {
 			found = agents[i]
 		}
 		return found.State == state
 	})
-	if unknown := []operator.State{operator.Recovering, operator.Disconnected, operator.Deactivated}; found.Since.IsZero() != slices.Contains(unknown, state) {
+	if unknown := []mesosapi.State{mesosapi.Recovering, mesosapi.Disconnected,
+		mesosapi.Deactivated}; found.Since.IsZero() != slices.Contains(unknown, state) {
 		t.Errorf("since when? %+v", found)
 	}
 	return found
@@ -85,8 +86,8 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 
 		held := f.offersOfAll(3)
 		for id := range taskOn {
-			used := operator.Resource{Name: "cpus", Role: "*", Total: 4, Used: 0.1}
-			if a := wantAgent(t, m, id, operator.Active); a.Host != "127.0.0.1" || !slices.Contains(a.Resources, used) {
+			used := mesosapi.Resource{Name: "cpus", Role: "*", Total: 4, Used: 0.1}
+			if a := wantAgent(t, m, id, mesosapi.Active); a.Host != "127.0.0.1" || !slices.Contains(a.Resources, used) {
 				t.Errorf("agent = %+v, want host 127.0.0.1 and resource %+v", a, used)
 			}
 		}
@@ -102,7 +103,7 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 		if e := f.next(scheduler.Event_FAILURE).Failure; e.AgentID.Value != lost || e.ExecutorID != nil {
 			t.Errorf("failure event = %v, want agent %s and no executor", e, lost)
 		}
-		wantAgent(t, m, lost, operator.Unreachable)
+		wantAgent(t, m, lost, mesosapi.Unreachable)
 		for f, want := range frameworks {
 			f.wantAnswer(lost, want.unreachable, "Reconciliation: Task is unreachable")
 		}
@@ -124,7 +125,7 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 		if s := f.until(taskOn[drained], mesos.TASK_KILLING, mesos.TASK_KILLED); s.GetReason() != mesos.REASON_AGENT_DRAINING || s.UUID == nil {
 			t.Errorf("update from the drained agent = %v, want REASON_AGENT_DRAINING and a UUID", s)
 		}
-		wantAgent(t, m, drained, operator.Drained)
+		wantAgent(t, m, drained, mesosapi.Drained)
 		f.wantAnswer(drained, mesos.TASK_GONE, "Reconciliation: Task is unknown to the agent")
 
 		assert.NoError(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, removed))
@@ -134,12 +135,13 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 		for f, want := range frameworks {
 			f.wantAnswer(removed, want.byOperator, "Reconciliation: Task is gone")
 		}
-		wantAgent(t, m, removed, operator.Gone)
+		wantAgent(t, m, removed, mesosapi.Gone)
 		f.decline(held[removed], noFilter) // no error: Mesos has taken it back
 		f.onlyOffered(lost)
-		wantAgent(t, m, lost, operator.Active)
+		wantAgent(t, m, lost, mesosapi.Active)
 		assert.NoError(t, realmesos.DeactivateAgent(t.Context(), "http://"+m.addr, lost))
-		if a := wantAgent(t, m, lost, operator.Deactivated); !slices.ContainsFunc(a.Resources, func(r operator.Resource) bool { return r.Used > 0 }) {
+		if a := wantAgent(t, m, lost, mesosapi.Deactivated); !slices.ContainsFunc(a.Resources,
+			func(r mesosapi.Resource) bool { return r.Used > 0 }) {
 			t.Errorf("its task has ended: %+v", a)
 		}
 	})
@@ -167,7 +169,8 @@ func TestMaintenanceIsAnnouncedToFrameworksOnEachMesos(t *testing.T) {
 				InverseOfferIDs: []mesos.OfferID{id}, Filters: filters}})
 		}
 		assert.NoError(t, realmesos.ScheduleMaintenance(t.Context(), "http://"+m.addr, begin))
-		if a := wantAgent(t, m, o.AgentID.Value, operator.Active); !a.Maintenance.Begin.Equal(begin) || !a.Maintenance.End.Equal(begin.Add(time.Hour)) {
+		if a := wantAgent(t, m, o.AgentID.Value, mesosapi.Active); !a.Maintenance.Begin.Equal(begin) ||
+			!a.Maintenance.End.Equal(begin.Add(time.Hour)) {
 			t.Errorf("%+v, want a maintenance at %v", a, begin)
 		}
 		first := inverse(f)
@@ -202,7 +205,7 @@ func TestAMaintenanceWindowMatchesByHostNameOrAddressAlone(t *testing.T) {
 		resp, err := http.DefaultClient.Do(req)
 		assert.NoError(t, err)
 		assert.NoError(t, resp.Body.Close())
-		if a := wantAgent(t, eachMesos{addr: m.Addr()}, o.AgentID.Value, operator.Active); !a.Maintenance.Begin.Equal(begin) {
+		if a := wantAgent(t, eachMesos{addr: m.Addr()}, o.AgentID.Value, mesosapi.Active); !a.Maintenance.Begin.Equal(begin) {
 			t.Errorf("%s: %+v, want a maintenance at %v", field, a, begin)
 		}
 		if o = first.offer(); o.Unavailability == nil {

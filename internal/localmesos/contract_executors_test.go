@@ -16,8 +16,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func executorInfo(id, mode string) *mesos.ExecutorInfo {
@@ -235,7 +234,7 @@ func TestAnExecutorThatDoesNotReregisterLosesItsTasksOnEachMesos(t *testing.T) {
 			pid, _ = strconv.Atoi(string(f.next(scheduler.Event_MESSAGE).Message.Data))
 		}
 		f.tell(o.AgentID, "e", "freeze")
-		wait.Until(t, "the executor stops", func() bool { return procs.Stopped(pid) })
+		testutil.WaitUntil(t, "the executor stops", func() bool { return testutil.IsStopped(pid) })
 		m.stopAgent(t, 0)
 		m.startAgent(t, 0)
 		expect(t, f.reaches("a", mesos.TASK_GONE), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT, mesos.SOURCE_AGENT,

@@ -6,20 +6,19 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 func TestTheMasterListsTheLabelsOfTheLatestSubscriptionOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{}, func(t *testing.T, m eachMesos, f *framework) {
 		wantListed := func(label string, connected bool) {
 			t.Helper()
-			master := frameworklist.Master{URL: "http://" + m.addr}
+			master := mesosapi.Master{URL: "http://" + m.addr}
 			master.Call = func(ctx context.Context, master, path string, body []byte, into any) error {
-				return new(operator.Client).Call(ctx, master+path, body, into)
+				return new(mesosapi.Client).Call(ctx, master+path, body, into)
 			}
-			for _, source := range []frameworklist.Source{master.FromList, master.FromDetails} {
+			for _, source := range []mesosapi.FrameworkSource{master.FromList, master.FromDetails} {
 				got, err := source(t.Context(), f.id)
 				assert.NoError(t, err)
 				if got.Label("owner") != label || got.Connected != connected || got.User != f.info.User || got.Recovered {

@@ -8,7 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 )
 
 // A new master does not know which tasks run on agents that have not registered with it yet.
@@ -23,7 +23,7 @@ func TestTasksSurviveAMasterRestartOnEachMesos(t *testing.T) {
 		next := f.successor()
 		next.droppedState("late", []mesos.OfferID{held.ID}, "Offer "+held.ID.Value+" is no longer valid")
 		agent := held.AgentID.Value
-		if a := wantAgent(t, m, agent, operator.Recovering); a.Host != "127.0.0.1" {
+		if a := wantAgent(t, m, agent, mesosapi.Recovering); a.Host != "127.0.0.1" {
 			t.Errorf("recovering agent = %+v, want host 127.0.0.1", a)
 		}
 		// None of these is answered: the tasks may run on the agent.
@@ -82,7 +82,7 @@ func TestALostAgentRegistersWithANewMasterOnEachMesos(t *testing.T) {
 		m.restartMaster(t)
 		f.ended()
 		f = f.successor()
-		wantAgent(t, m, agent, operator.Unreachable)
+		wantAgent(t, m, agent, mesosapi.Unreachable)
 		f.wantAnswer(agent, mesos.TASK_UNREACHABLE, "Reconciliation: Task is unreachable")
 		f.wantAnswer("", mesos.TASK_UNKNOWN, "Reconciliation: Task is unknown")
 		m.returnAgent(t, 0)
@@ -96,7 +96,7 @@ func TestALostAgentRegistersWithANewMasterOnEachMesos(t *testing.T) {
 		m.stopMaster()
 		m.returnAgent(t, 0)
 		m.restartMaster(t)
-		wantAgent(t, m, agent, operator.Active)
+		wantAgent(t, m, agent, mesosapi.Active)
 		f.ended()
 		f = f.successor()
 		f.reconcile("t", agent)
@@ -140,7 +140,7 @@ func TestUpdatesAndKillsSurviveAnAgentRestartOnEachMesos(t *testing.T) {
 		if r := f.next(scheduler.Event_RESCIND).Rescind; r.OfferID != held.ID {
 			t.Errorf("rescinded %v", r)
 		}
-		wantAgent(t, m, held.AgentID.Value, operator.Disconnected)
+		wantAgent(t, m, held.AgentID.Value, mesosapi.Disconnected)
 		f.kill("t", 0) // takes effect when the agent is back
 		f.silent(scheduler.Event_UPDATE)
 		m.startAgent(t, 0)

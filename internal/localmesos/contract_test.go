@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // The tests in the files contract_*_test.go hold what internal/framework and the policies on
@@ -20,7 +20,7 @@ import (
 // reference: if they differ, the embedded one is wrong, and so may be the code that was
 // tested with it. To run them all, in about a minute:
 //
-//	HA_DISPATCHER_REAL=1 go test -run OnEachMesos ./internal/program/dev/localmesos
+//	HA_DISPATCHER_REAL=1 go test -run OnEachMesos ./internal/localmesos
 //
 //	contract_offers_test.go      offers, filters, suppressed roles; tasks and offers that are refused
 //	contract_frameworks_test.go  failover and fencing; acknowledgements; removed frameworks
@@ -148,7 +148,7 @@ func (f *framework) successor(suppressed ...string) *framework {
 func (f *framework) disconnect() {
 	f.t.Helper()
 	f.stop()
-	wait.Until(f.t, "the end of the subscription", func() bool {
+	testutil.WaitUntil(f.t, "the end of the subscription", func() bool {
 		status, body, err := f.post(&scheduler.Call{Type: scheduler.Call_RECONCILE, Reconcile: &scheduler.Call_Reconcile{}})
 		return err == nil && status == 403 && body == "Framework is not subscribed"
 	})

@@ -18,7 +18,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/recordio"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // executorEnv makes this test program an executor. Its value selects the
@@ -165,7 +165,7 @@ func (x *testExecutor) update(task mesos.TaskID, state mesos.TaskState) {
 
 func readEnviron(t *testing.T, pid int) string {
 	t.Helper()
-	all, err := procs.List()
+	all, err := testutil.Processes()
 	assert.NoError(t, err)
 	for _, p := range all {
 		if p.PID == pid {

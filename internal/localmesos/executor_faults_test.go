@@ -15,7 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestTasksFailIfTheirExecutorNeverSubscribes(t *testing.T) {
@@ -115,7 +115,7 @@ func TestAReconnectingExecutorRepeatsUnacknowledgedUpdates(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.until("b", mesos.TASK_FINISHED)
-	wait.Until(t, "the executor is back", func() bool { return m.Executors()[0].Connected })
+	testutil.WaitUntil(t, "the executor is back", func() bool { return m.Executors()[0].Connected })
 }
 
 func TestExecutorsAuthenticateWithAToken(t *testing.T) {

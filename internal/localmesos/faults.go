@@ -44,8 +44,8 @@ type Faults struct {
 	Call func(*scheduler.Call) Action
 	// Event receives every event before it is put on a framework's stream.
 	Event func(frameworkID string, event *scheduler.Event) Action
-	// ExecutorCall receives every call of the executor API; it must not return
-	// Hold.
+	// ExecutorCall receives every valid call of the executor API except
+	// HEARTBEAT; it must not return Hold.
 	ExecutorCall func(*execproto.Call) Action
 	// ExecutorEvent receives every event before it is put on an executor's
 	// stream; it may return Pass, Drop or Duplicate.

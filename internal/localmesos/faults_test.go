@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func writeFile(t *testing.T, name string) {
@@ -103,7 +103,7 @@ func TestFaultsCanBeInjectedIntoEvents(t *testing.T) {
 	}
 	m.SetFaults(onState(mesos.TASK_FINISHED, localmesos.Hold))
 	writeFile(t, viewOf(t, m, "t").Sandbox+"/go")
-	wait.Until(t, "the end of the task", func() bool { return viewOf(t, m, "t").State == "TASK_FINISHED" })
+	testutil.WaitUntil(t, "the end of the task", func() bool { return viewOf(t, m, "t").State == "TASK_FINISHED" })
 	f.silent(scheduler.Event_UPDATE)
 	m.SetFaults(localmesos.Faults{})
 	m.Release()

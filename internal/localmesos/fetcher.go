@@ -19,8 +19,8 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // This file does the work of Mesos' fetcher: it copies the URIs of a command into the sandbox, where extract.go unpacks
@@ -138,7 +138,7 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 	// A separate transport leaves no idle connection open.
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true,
-		DialContext: dial.ContextFunc(opts.Network, net.Dialer{}),
+		DialContext: netutil.DialFunc(opts.Network, net.Dialer{}),
 	}
 	if opts.FetchCAFile != "" {
 		pem, err := textfile.ReadRaw(opts.FetchCAFile)

@@ -161,8 +161,9 @@ func (m *Mesos) serveAgentState(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	writeJSON(w, m.agentStateJSON(a))
+	doc := m.agentStateJSON(a)
+	m.mu.Unlock() // the write blocks if the client stops reading
+	writeJSON(w, doc)
 }
 
 // agentFromPath returns the agent that the request's path names, or nil. It takes mu.

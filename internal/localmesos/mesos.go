@@ -13,8 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	hostaddress "github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // Mesos is a running master with its standbys and agents. Its methods are safe
@@ -126,8 +125,8 @@ func (m *Mesos) listen(ctx context.Context, addr string) (net.Listener, error) {
 		return m.opts.Network.Listen(addr)
 	}
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
-	if host, _, _ := net.SplitHostPort(addr); err == nil && len(m.opts.Credentials) == 0 && hostaddress.IsLoopback(host) {
-		ln = peeruser.Restrict(ln, m.log, "to admit others, use --credentials")
+	if host, _, _ := net.SplitHostPort(addr); err == nil && len(m.opts.Credentials) == 0 && netutil.IsLoopback(host) {
+		ln = netutil.RestrictToOwnUser(ln, m.log, "to admit others, use --credentials")
 	}
 	return ln, err
 }

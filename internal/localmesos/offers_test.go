@@ -13,7 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func refuseFor(d time.Duration) *mesos.Filters {
@@ -71,7 +71,7 @@ func TestFilterHoldsForSubsetsOnly(t *testing.T) {
 
 func TestOffersAreNeverShared(t *testing.T) {
 	m, f := start(t, localmesos.Options{Agents: 4})
-	wait.Until(t, "four offers", func() bool { return m.Frameworks()[0].Offers == 4 })
+	testutil.WaitUntil(t, "four offers", func() bool { return m.Frameworks()[0].Offers == 4 })
 	g := subscribe(t, m.Addr(), codecs.MediaTypeJSON, aware())
 	seen := map[string]bool{}
 	for range 4 {

@@ -10,7 +10,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // Options configure a Mesos. The zero value starts one agent on a free loopback
@@ -23,7 +23,7 @@ type Options struct {
 	// leader (307) until [Mesos.FailoverTo] makes one of them the leader.
 	Standbys []string
 
-	// Agents is the number of agents. Default 1, at most 1000, or 100,000 if Simulated.
+	// Agents is the number of agents. Default: one for each of AgentOptions, or 1. At most 1000, or 100,000 if Simulated.
 	Agents int
 	// Resources of each agent in the syntax of Mesos' flag, for example
 	// "cpus:4;mem:4096;disk:8192;ports:[31000-31999];cpus(eng):2". Memory and
@@ -85,7 +85,7 @@ type Options struct {
 // Network carries the connections of a Mesos in place of TCP. It has the methods of a raftstore.Transport, and its
 // addresses are host:port.
 type Network interface {
-	dial.Dialer
+	netutil.Dialer
 	Listen(addr string) (net.Listener, error)
 }
 

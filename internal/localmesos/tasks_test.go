@@ -15,8 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestATasksFinalStatusSaysHowItsCommandEnded(t *testing.T) {
@@ -171,7 +170,7 @@ func TestKillSendsSIGTERMAndThenSIGKILL(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			f := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, aware())
 			f.run(shell("t", c.command))
-			wait.Until(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
+			testutil.WaitUntil(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
 			f.kill("t", c.grace)
 			if s := f.until("t", mesos.TASK_KILLING, mesos.TASK_KILLED); s.GetMessage() != c.message {
 				t.Errorf("message %q, want %q", s.GetMessage(), c.message)
@@ -185,7 +184,7 @@ func TestSecondKillShortensTheGracePeriod(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	f := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, plainInfo())
 	f.run(shell("t", "trap '' TERM; echo ready; while :; do sleep 0.01; done"))
-	wait.Until(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
+	testutil.WaitUntil(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
 	f.kill("t", time.Hour)
 	f.kill("t", 2*time.Hour)
 	f.kill("t", 10*time.Millisecond)
@@ -255,12 +254,12 @@ func TestCloseKillsEverything(t *testing.T) {
 	assert.NoError(t, err)
 	f := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, aware())
 	f.run(shell("t", "trap '' TERM; echo ready; while :; do sleep 1; done"))
-	wait.Until(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
+	testutil.WaitUntil(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
 	pid := viewOf(t, m, "t").PID
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
-	if procs.Alive(pid) {
+	if testutil.IsAlive(pid) {
 		t.Error("task outlived Close")
 	}
 	if _, err := os.Stat(m.WorkDir()); !os.IsNotExist(err) {

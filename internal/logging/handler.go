@@ -4,6 +4,8 @@
 //
 // While the log keeps up, a line has been written when the call that logs it returns. Otherwise, only the audit line of
 // a change makes its caller wait. Other lines stay in a bounded queue, and are dropped and counted when that is full.
+//
+// [AuditChange] and [AuditAccess] mark the two kinds of audit lines.
 package logging
 
 import (
@@ -14,7 +16,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/auditlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 )
 
@@ -80,7 +81,7 @@ func (h *Handler) WithGroup(name string) slog.Handler {
 
 // Handle implements slog.Handler.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
-	audit := r.Message == auditlog.Change // package rest limits how many of these can wait
+	audit := r.Message == AuditChange // package rest limits how many of these can wait
 	if !audit && !h.out.admit() {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/secret"
@@ -49,7 +49,7 @@ func startGuarded(t *testing.T, change func(*node.Config)) *guardedNode {
 	cfg.Network, cfg.PublicHost = network, "127.0.0.1"
 	requireTokens(&cfg, privateFile(t, []byte("ann:"+annsSecret+"\nbob:"+bobsSecret)))
 	change(&cfg)
-	transport := &http.Transport{DialContext: dial.ContextFunc(network, net.Dialer{})}
+	transport := &http.Transport{DialContext: netutil.DialFunc(network, net.Dialer{})}
 	n := &guardedNode{start(t, cfg), t, http.Client{Transport: transport}, network, cfg.REST.Auth.TokenFile}
 	time.Sleep(5 * time.Second) // it leads, and has announced itself
 	return n
@@ -203,17 +203,17 @@ func TestABundleIsServedOnlyWholeAndUnderItsOwnName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startAccepting(t, func(*node.Config) {})
 		absent := strings.Repeat("a", 64)
-		n.commit(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: absent}})
+		n.commit(fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: absent}})
 		var refs []string
 		for i := range 40 {
 			refs = append(refs, fmt.Sprintf("upload://%s/%d", absent, i))
 		}
 		spec, err := dispatcher.EncodeSpec(&launch.Description{Properties: []launch.KV{{Key: "spark.files", Value: strings.Join(refs, ",")}}})
 		assert.NoError(t, err)
-		n.commit(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Spec: spec})
+		n.commit(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Spec: spec})
 		token := secret.OfFetcher("d")
 		attempt := &fsmpb.Launch{DriverId: "d", TaskId: "d", FetchHash: secret.Hash(token)}
-		n.commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
+		n.commit(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
 
 		assert.Equal(t, "under another name", n.status("GET", n.RESTURL()+"/v1/files/other/fetch?token="+token, "", ""), 404)
 		w, err := n.client.Get(n.RESTURL() + "/v1/files/bundle/fetch?token=" + token)

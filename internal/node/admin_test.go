@@ -22,6 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -82,7 +83,7 @@ func TestHealthNoLongerCallsARestoredClusterEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := startSaving(t, 1, t.TempDir(), func(*node.Config) {})
 		time.Sleep(5 * time.Second)
-		_, err := propose.WithRetry(old.Ctx(), old.Leader().Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""),
+		_, err := propose.WithRetry(old.Ctx(), old.Leader().Store(), fsmpb.NumberRegisterApp, propose.Stamp(time.Now(), "", ""),
 			&fsmpb.RegisterApp{AppId: "a"})
 		assert.NoError(t, err)
 		var saved bytes.Buffer
@@ -114,14 +115,14 @@ func TestAClusterThatHasForgottenItsDriversIsNotEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startAccepting(t, func(*node.Config) {})
 		machine := node.Machine{Machine: replica.Machine{State: n.State()}}
-		assert.Equal(t, "it has work at first", machine.HasWork(), false)
-		n.commit(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{})
+		assert.Equal(t, "it has work at first", machine.Traits().HasUserData(), false)
+		n.commit(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{})
 		for d := range n.State().View().Waiting {
-			n.commit(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: d.ID})
+			n.commit(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: d.ID})
 		}
-		n.commit(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, RetainedDrivers: 0, RetryWaitMaxS: 60, DedupWindow: 65536})
+		n.commit(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, RetainedDrivers: 0, RetryWaitMaxS: 60, DedupWindow: 65536})
 		assert.Equal(t, "drivers", n.State().View().Len(), 0)
-		assert.Equal(t, "it has work", machine.HasWork(), true)
+		assert.Equal(t, "it has work", machine.Traits().HasUserData(), true)
 	})
 }
 
@@ -132,7 +133,7 @@ func TestADefaultBackupHasTheFilesThatAreNeeded(t *testing.T) {
 		n, path := c.Leader().Inside(), filepath.Join(t.TempDir(), "nightly")
 		var notes bytes.Buffer
 		files := nodeadmin.Files{Program: node.Program(), Notes: &notes}
-		do := func(number fsm.Number, body proto.Message) string {
+		do := func(number fsmpb.Number, body proto.Message) string {
 			r, err := propose.WithRetry(c.Ctx(), n.Store(), number, propose.Stamp(time.Now(), "", ""), body)
 			assert.NoError(t, err)
 			return r.DriverId
@@ -156,24 +157,24 @@ func TestADefaultBackupHasTheFilesThatAreNeeded(t *testing.T) {
 			assert.NoError(t, files.Save(path, func(w io.Writer) error { return n.WriteBackup(c.Ctx(), w, false) }))
 		}
 		time.Sleep(5 * time.Second)
-		do(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-			Name: "s", Cron: "0 2 1 6 *", Timezone: "UTC", Overlap: fsm.OverlapAllow, Keep: 1, User: "ann", Driver: using("s"),
+		do(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+			Name: "s", Cron: "0 2 1 6 *", Timezone: "UTC", Overlap: schedule.OverlapAllow, Keep: 1, User: "ann", Driver: using("s"),
 		}})
-		first := do(fsm.NumberSubmitDriver, using("a"))
-		second := do(fsm.NumberSubmitDriver, using("b"))
+		first := do(fsmpb.NumberSubmitDriver, using("a"))
+		second := do(fsmpb.NumberSubmitDriver, using("b"))
 		using("c")
 		save()
 		want("at first", 3, 1, 0)
-		do(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: first})
+		do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: first})
 		save()
 		want("after a job has ended", 2, 2, 0)
 		assert.Equal(t, "warnings", notes.String(), "")
 		assert.Equal(t, "automatic backups, none of which is set aside", len(c.backupsOf("n1")), 1)
 
 		before := n.State().View()
-		do(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: second})
-		do(fsm.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
-		do(fsm.NumberSubmitDriver, using("d"))
+		do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: second})
+		do(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
+		do(fsmpb.NumberSubmitDriver, using("d"))
 		assert.Elements(t, "the files for a backup during which jobs have come and gone",
 			slices.Sorted(maps.Keys(upload.NeededFiles(n.State().View(), before))),
 			slices.Sorted(slices.Values([]string{hashOf("s"), hashOf("b"), hashOf("d")})))

@@ -10,28 +10,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/agents"
 )
 
-// This file connects the list of agents (package agents) to its sources.
+// This file connects the list of agents (query.AgentList) to its sources.
 
 // newAgents creates the list of agents. role is the dispatcher's Mesos role, and clock may be nil.
-func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
+func (n *Node) newAgents(role string, clock func() time.Time) *query.AgentList {
 	if clock == nil {
 		clock = time.Now
 	}
-	cfg := agents.Config{Fetch: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
+	cfg := query.AgentListConfig{Fetch: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
 	if n.host != nil {
 		cfg.Apps = n.excludingApps
 	}
-	return agents.New(cfg)
+	return query.NewAgentList(cfg)
 }
 
 // agentListWait is how long a request waits for the master's first list of agents. It is below the clients' timeout, so
 // that they get the agents from the log if the master hangs.
 const agentListWait = 12 * time.Second
 
-// listAgents is agents.List.Agents with that limit.
+// listAgents is query.AgentList.Agents with that limit.
 func (n *Node) listAgents(ctx context.Context, caller query.Caller, params url.Values) (api.AgentList, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentListWait)
 	defer cancel()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
@@ -34,7 +35,7 @@ func (n *Node) description() *fsm.Node {
 	return &fsm.Node{
 		Id: n.cfg.ID, RaftAddr: cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr), RestUrl: n.RESTURL(), WebuiUrl: n.WebURL(),
 		Version: n.cfg.Version, CommandVersion: n.cfg.reportedCommandSet(),
-		Certificates: n.tlsFiles.Certificates(), PluginSha256: pluginHash(), Storage: n.storageOf(n.cfg.ID),
+		Certificates: n.tlsFiles.certificates(), PluginSha256: pluginHash(), Storage: n.storageOf(n.cfg.ID),
 		Warnings: slices.Concat(n.unusableFiles(), n.cfg.holdWarnings(), n.userWarnings()),
 	}
 }
@@ -49,7 +50,7 @@ func (n *Node) unusableFiles() (all []string) {
 			all = append(all, strings.ToValidUTF8(fmt.Sprintf("it cannot reload %s, and keeps %s: %v", file, fallback, err), "?"))
 		}
 	}
-	for file, err := range n.tlsFiles.ReloadErrors {
+	for file, err := range n.tlsFiles.reloadErrors {
 		add(file, "the old certificate", err)
 	}
 	for _, path := range []string{n.cfg.REST.Auth.TokenFile, n.cfg.REST.Auth.MetricsTokenFile} {
@@ -63,7 +64,7 @@ func (n *Node) unusableFiles() (all []string) {
 // came from another cluster.
 func (n *Node) announce(ctx context.Context) {
 	recordStart := sync.OnceFunc(func() {
-		n.service.Record(&fsm.ClusterEvent{What: fsm.JournalNodeStarted, Node: n.cfg.ID, Message: "version " + n.cfg.Version})
+		n.service.Record(&fsm.ClusterEvent{What: fsmpb.JournalNodeStarted, Node: n.cfg.ID, Message: "version " + n.cfg.Version})
 	})
 	for ctx.Err() == nil {
 		// Get the channel before announcing, so that a restore in between is not missed.
@@ -82,8 +83,7 @@ func (n *Node) announce(ctx context.Context) {
 }
 
 // awaitDescriptionChange waits until announced is out of date, restarted is closed or ctx is done. The description
-// changes when a certificate is renewed or a backup is saved, and when the command set rises because the cluster has
-// formed or has been upgraded.
+// changes when a certificate is renewed, a backup is saved, or a warning begins or ends.
 func (n *Node) awaitDescriptionChange(ctx context.Context, restarted <-chan struct{}, announced *fsm.Node) {
 	for proto.Equal(announced, n.description()) {
 		select {

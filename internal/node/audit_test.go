@@ -11,24 +11,23 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 
 func TestDownloadsOfUploadedFilesAreInTheAuditLog(t *testing.T) {
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	cfg := single(t)
 	cfg.Logger = slog.New(logging.NewHandler(&log, slog.LevelInfo, false))
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
 	n := start(t, cfg)
-	wait.Until(t, "the node to be ready", func() bool {
+	testutil.WaitUntil(t, "the node to be ready", func() bool {
 		ready, _ := n.Ready(t.Context())
 		return ready
 	})
 	succeed := func(method, path, body string) {
 		t.Helper()
-		wait.Until(t, method+" "+path, func() bool {
+		testutil.WaitUntil(t, method+" "+path, func() bool {
 			status, _ := do(t, method, n.RESTURL()+path, body)
 			return status == http.StatusOK
 		})
@@ -36,7 +35,7 @@ func TestDownloadsOfUploadedFilesAreInTheAuditLog(t *testing.T) {
 	awaitLine := func(pattern string) {
 		t.Helper()
 		line := regexp.MustCompile(`msg=access node=n1 ` + pattern)
-		wait.Until(t, "a line with "+pattern, func() bool { return line.MatchString(log.String()) })
+		testutil.WaitUntil(t, "a line with "+pattern, func() bool { return line.MatchString(log.String()) })
 	}
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("hello")))
 	succeed(http.MethodPut, "/v1/files/"+hash, "hello")

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -22,17 +21,17 @@ func (n *Node) openBackups(rc raftstore.Config) error {
 		return err
 	}
 	n.encrypts = rc.EncryptionKeyFile != ""
-	n.backups = backup.New(backup.Config{
-		Options: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger, Program: Program(),
+	n.backups = nodeadmin.NewSaver(nodeadmin.SaverConfig{
+		BackupOptions: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger, Program: Program(),
 		KeyFile: rc.EncryptionKeyFile,
 	}, backupSource{n.backupReplica(), n})
 	return n.backups.Register(n.cfg.Registry)
 }
 
-// backupReplica returns the backup.Replica of this node. It learns which members encrypt their data from their
+// backupReplica returns the nodeadmin.Replica of this node. It learns which members encrypt their data from their
 // announced descriptions.
-func (n *Node) backupReplica() backup.Replica {
-	return backup.Replica{
+func (n *Node) backupReplica() nodeadmin.Replica {
+	return nodeadmin.Replica{
 		Store: n.store, Program: Program(), Repair: "follow 'Repair a node whose state differs' in docs/runbooks.md",
 		Encrypts: func(id string) (yes, known bool) {
 			storage := n.storageOf(id)
@@ -41,29 +40,29 @@ func (n *Node) backupReplica() backup.Replica {
 	}
 }
 
-// backupSource is the backup.Source of a dispatcher node. It overrides the methods of backup.Replica that depend on the
+// backupSource is the nodeadmin.BackupSource of a dispatcher node. It overrides the methods of nodeadmin.Replica that depend on the
 // dispatcher's state.
 type backupSource struct {
-	backup.Replica
+	nodeadmin.Replica
 	n *Node
 }
 
-// Empty implements backup.Source.
+// Empty implements nodeadmin.BackupSource.
 func (s backupSource) Empty() bool { return !hasUserRecords(s.n.state.View()) }
 
-// Ready implements backup.Source. It also refuses while the cluster has yielded its framework to another one. A cluster
+// Ready implements nodeadmin.BackupSource. It also refuses while the cluster has yielded its framework to another one. A cluster
 // that was retired by the rollback of a migration still saves backups.
 func (s backupSource) Ready(ctx context.Context) error {
 	if err := s.Replica.Ready(ctx); err != nil {
 		return err
 	}
 	if v := s.n.state.View(); v.Framework().Retired && !query.IsDefaultRetirement(v.WhyRetired()) {
-		return backup.ErrCopy
+		return nodeadmin.ErrBackupCopy
 	}
 	return nil
 }
 
-// Write implements backup.Source.
+// Write implements nodeadmin.BackupSource.
 func (s backupSource) Write(ctx context.Context, w io.Writer) error {
 	return s.n.WriteBackup(ctx, w, s.n.cfg.Backup.WithFiles)
 }
@@ -91,7 +90,7 @@ func (n *Node) storageWarning(id string, storage *fsmpb.NodeStorage, members []r
 	problem := storage.BackupProblem
 	// Omit the warning that the cluster is empty once that is no longer true. A member needs a moment to notice a
 	// restore, and to announce it.
-	if backup.AwaitsRestore(problem) && hasUserRecords(n.state.View()) {
+	if nodeadmin.AwaitsRestore(problem) && hasUserRecords(n.state.View()) {
 		problem = ""
 	}
 	if warning := n.backupReplica().KeyWarning(id, members); warning != "" {

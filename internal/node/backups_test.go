@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
@@ -39,7 +39,7 @@ func startSaving(t *testing.T, nodes int, dir string, tune func(*node.Config)) s
 	c := &heldCluster{t: t, network: simnet.Loopback(t)}
 	c.Cluster = storetest.Start(t, func(ctx context.Context, raft raftstore.Config) (storetest.Process[*node.Node], error) {
 		cfg := c.config(raft)
-		cfg.Backup = backup.Options{Dir: dir, Interval: 2 * time.Second, Keep: 100, WithFiles: true}
+		cfg.Backup = nodeadmin.BackupOptions{Dir: dir, Interval: 2 * time.Second, Keep: 100, WithFiles: true}
 		tune(&cfg)
 		n, err := node.Start(ctx, cfg)
 		if err != nil {
@@ -145,7 +145,7 @@ func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 			return n.Service().Submit(ctx, job, dispatcher.Request{})
 		},
 		"an application": func(ctx context.Context, n *node.Node) (any, error) {
-			return propose.WithRetry(ctx, n.Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""), &fsmpb.RegisterApp{AppId: "a"})
+			return propose.WithRetry(ctx, n.Store(), fsmpb.NumberRegisterApp, propose.Stamp(time.Now(), "", ""), &fsmpb.RegisterApp{AppId: "a"})
 		},
 		"a quota": func(ctx context.Context, n *node.Node) (any, error) {
 			return nil, n.Service().SetQuota(ctx, api.QuotaChange{User: "ann", Running: new(uint32(1))}, dispatcher.Request{})
@@ -164,7 +164,7 @@ func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 			c.wantSaving("n1", "while it is empty", false)
 			id := cmp.Or(c.Leader().Inside().State().Framework().ID, "framework")
 			subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: id, Master: "master"}
-			_, err := propose.WithRetry(c.Ctx(), c.Leader().Store(), fsm.NumberFrameworkEvent, propose.Stamp(time.Now(), "", ""), subscribed)
+			_, err := propose.WithRetry(c.Ctx(), c.Leader().Store(), fsmpb.NumberFrameworkEvent, propose.Stamp(time.Now(), "", ""), subscribed)
 			assert.NoError(t, err)
 			_, err = use(c.Ctx(), c.Leader().Inside())
 			assert.NoError(t, err)

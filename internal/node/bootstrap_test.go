@@ -12,14 +12,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func TestRequestsWithATokenNameTheNodesThatAreMissing(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	cfg := single(t)
 	cfg.Peers = append(cfg.Peers, node.Peer{ID: "n2", Raft: "n2"}, node.Peer{ID: "n3", Raft: "n3"})
@@ -32,7 +31,7 @@ func TestRequestsWithATokenNameTheNodesThatAreMissing(t *testing.T) {
 			requests.Go(func() {
 				t.Run(name+" "+route, func(t *testing.T) {
 					method, path, _ := strings.Cut(route, " ")
-					wait.Until(t, "the name of a missing node", func() bool {
+					testutil.WaitUntil(t, "the name of a missing node", func() bool {
 						req, err := http.NewRequestWithContext(t.Context(), method, n.RESTURL()+path, strings.NewReader(create))
 						assert.NoError(t, err)
 						req.Header.Set("Authorization", "Bearer "+secret)
@@ -64,13 +63,13 @@ func TestASoleFounderYieldsToItsOldMembersUnlessItHasWork(t *testing.T) {
 			cfg := single(t)
 			cfg.Transport = old.Network.Node("n1")
 			n := start(t, cfg)
-			wait.Until(t, "the node's own commands", func() bool { return n.State().View().Index() > 0 })
+			testutil.WaitUntil(t, "the node's own commands", func() bool { return n.State().View().Index() > 0 })
 			if hasWork {
 				_, err := n.Service().CreateToken(t.Context(), &fsm.Token{Name: "ann", Role: "submit"}, 0)
 				assert.NoError(t, err)
 			}
 			old.Nodes[1].Start()
-			wait.Until(t, "a call", func() bool { return strings.Contains(n.Store().Status().Members[0].Warning, "keeps calling") })
+			testutil.WaitUntil(t, "a call", func() bool { return strings.Contains(n.Store().Status().Members[0].Warning, "keeps calling") })
 			if _, checks := n.Ready(t.Context()); strings.Contains(fmt.Sprint(checks), raftstore.ErrNotAdmitted.Error()) == hasWork {
 				t.Errorf("got %v", checks)
 			}

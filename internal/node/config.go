@@ -17,15 +17,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/metrics"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmaster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -55,7 +54,7 @@ type Config struct {
 	AllowPlainRaft   bool                 // as AllowPlaintext in raftstore.Config
 
 	// Backup configures automatic backups.
-	Backup backup.Options
+	Backup nodeadmin.BackupOptions
 
 	// RESTAddr and WebUIAddr are host:port; port 0 selects a free port.
 	RESTAddr, WebUIAddr string
@@ -80,7 +79,7 @@ type Config struct {
 	// Env looks up environment variables. The default is os.LookupEnv.
 	Env func(string) (string, bool)
 
-	// Backends makes the node host the backends of client-mode applications; see package backend/host.
+	// Backends makes the node host the backends of client-mode applications; see package apphost.
 	Backends bool
 	// PprofAddr is the host:port of an optional port for /debug/pprof. It uses plain HTTP, and requires read access.
 	PprofAddr string
@@ -95,15 +94,15 @@ type Config struct {
 	Failpoint func(ctx context.Context, name string) error
 	Tune      func(*dispatcher.Config, *raftstore.Config)
 	TuneMesos func(*scheduler.Config)
-	TuneHost  func(*host.Config)
+	TuneHost  func(*apphost.Config)
 	Registry  *prometheus.Registry // default: a private registry
 
-	raft       raftstore.Config  // the argument of WithRaft, for settings that have no field here
-	raftLogger *slog.Logger      // Logger without the node's ID
-	metrics    *metrics.Registry // wraps Registry
+	raft       raftstore.Config // the argument of WithRaft, for settings that have no field here
+	raftLogger *slog.Logger     // Logger without the node's ID
+	metrics    *metricsRegistry // wraps Registry
 	// masterDetector returns the detector that follows the election of the Mesos masters in ZooKeeper. All of the
 	// node's scheduler clients share it, because by default ZooKeeper accepts only 60 sessions per host.
-	masterDetector func() (*zkmaster.Detector, error)
+	masterDetector func() (*zookeeper.Detector, error)
 }
 
 // complete fills in the defaults, and creates what the node's parts share: the logger, the registry and the master
@@ -120,7 +119,7 @@ func (c *Config) complete() error {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.raftLogger = c.Logger // raftstore adds the node's ID itself
 	c.Logger = c.Logger.With("node", c.ID)
-	c.metrics = metrics.NewRegistry(c.Registry)
+	c.metrics = newMetricsRegistry(c.Registry)
 	c.Registry = c.metrics.Registry
 	if c.PublicHost == "" {
 		host, _, err := net.SplitHostPort(c.RESTAddr)
@@ -129,7 +128,7 @@ func (c *Config) complete() error {
 		}
 		c.PublicHost = host
 	}
-	c.masterDetector = sync.OnceValues(func() (*zkmaster.Detector, error) {
+	c.masterDetector = sync.OnceValues(func() (*zookeeper.Detector, error) {
 		m, err := mesosutil.ParseMaster(c.Master)
 		if err != nil {
 			return nil, err
@@ -138,7 +137,7 @@ func (c *Config) complete() error {
 		if err != nil {
 			return nil, err
 		}
-		return zkmaster.New(m, zkmaster.Options{Logger: c.Logger, HTTPS: tlsCfg != nil})
+		return zookeeper.NewDetector(m, zookeeper.DetectorOptions{Logger: c.Logger, HTTPS: tlsCfg != nil})
 	})
 	c.REST.NodeID = c.ID
 	c.REST.Addr = c.RESTAddr
@@ -211,5 +210,5 @@ func (c *Config) preemptionDelays() (after, grace time.Duration, err error) {
 	if graceErr == nil && grace > maxPreemptGrace {
 		graceErr = fmt.Errorf("%s must be between 0s and %v", sparkconf.PreemptGrace.Name, maxPreemptGrace)
 	}
-	return after, grace, errors.Join(err, setting.Blame(graceErr, sparkconf.PreemptGrace.Name))
+	return after, grace, errors.Join(err, console.BlameSettings(graceErr, sparkconf.PreemptGrace.Name))
 }

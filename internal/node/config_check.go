@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -23,7 +23,7 @@ import (
 
 // This file validates a Config before the node starts. Properties that merely have no effect are only logged.
 //
-// No check stops the others. Each blames its error on the settings that it depends on, so that setting.Distinct can drop
+// No check stops the others. Each blames its error on the settings that it depends on, so that console.DistinctErrors can drop
 // what only follows from another mistake. An error that names its property, such as a sparkconf.ValueError, needs no blame.
 
 // Check returns every error for which Start would reject the configuration. It reads the files that the
@@ -63,9 +63,9 @@ func (c *Config) checkRaft() error {
 	others.TLS, others.EncryptionKeyFile = nil, ""
 	others.AllowPlaintext = true // the callers check that, in their own terms
 	return errors.Join(
-		setting.Blame(others.Check(), "peers", "raft-addr", "node-id", "data-dir"),
-		setting.Blame(certificates.Check(), "raft-cert", "raft-key", "raft-ca"),
-		setting.Blame(keys.Check(), "encryption-key-file"),
+		console.BlameSettings(others.Check(), "peers", "raft-addr", "node-id", "data-dir"),
+		console.BlameSettings(certificates.Check(), "raft-cert", "raft-key", "raft-ca"),
+		console.BlameSettings(keys.Check(), "encryption-key-file"),
 	)
 }
 
@@ -76,7 +76,7 @@ func (c *Config) checkWebTLS() error {
 		files.ClientCAFile = ""
 	}
 	if _, err := files.Load(c.Logger); err != nil {
-		return setting.Blame(fmt.Errorf("pages: %w", err), "webui-cert", "webui-key")
+		return console.BlameSettings(fmt.Errorf("pages: %w", err), "webui-cert", "webui-key")
 	}
 	return nil
 }
@@ -85,12 +85,12 @@ func (c *Config) checkWebTLS() error {
 func (c *Config) checkWebUI() error {
 	host, _, err := net.SplitHostPort(c.WebUIAddr)
 	explicitlyAllowed := c.REST.AdmitsEveryone() || c.REST.Auth.AllowPlainHTTP
-	if err != nil || rest.IsLoopback(host) || c.WebTLS.CertFile != "" || explicitlyAllowed {
+	if err != nil || netutil.IsLoopback(host) || c.WebTLS.CertFile != "" || explicitlyAllowed {
 		return nil
 	}
 	err = fmt.Errorf("pages: %s can be reached from other machines over plain HTTP: use HTTPS (--webui-cert, --webui-key), "+
 		"or allow it explicitly (--allow-plain-http)", c.WebUIAddr)
-	return setting.Blame(err, "host", "webui-cert", "webui-key", "allow-plain-http", "allow-unauthenticated")
+	return console.BlameSettings(err, "host", "webui-cert", "webui-key", "allow-plain-http", "allow-unauthenticated")
 }
 
 // checkPprof restricts profiling to loopback unless explicitly allowed, because profiling slows the node down.
@@ -101,19 +101,19 @@ func (c *Config) checkPprof() error {
 	host, _, err := net.SplitHostPort(c.PprofAddr)
 	if err != nil {
 		err := fmt.Errorf("--pprof %s: must be host:port, such as 127.0.0.1:6060; for no profiles, remove it", c.PprofAddr)
-		return setting.Blame(err, "pprof")
+		return console.BlameSettings(err, "pprof")
 	}
 	switch {
-	case rest.IsLoopback(host), c.REST.AdmitsEveryone(), c.REST.Authenticates() && c.REST.Auth.AllowPlainHTTP:
+	case netutil.IsLoopback(host), c.REST.AdmitsEveryone(), c.REST.Authenticates() && c.REST.Auth.AllowPlainHTTP:
 		return nil
 	case c.REST.Authenticates():
 		err = fmt.Errorf("--pprof %s would get tokens from other machines over plain HTTP: "+
 			"use 127.0.0.1, or allow it explicitly (--allow-plain-http)", c.PprofAddr)
-		return setting.Blame(err, "pprof", "allow-plain-http")
+		return console.BlameSettings(err, "pprof", "allow-plain-http")
 	}
 	err = fmt.Errorf("--pprof %s can be reached from other machines, and anyone who reaches it can slow this node down: "+
 		"use 127.0.0.1, or allow it explicitly (--allow-unauthenticated)", c.PprofAddr)
-	return setting.Blame(err, "pprof", "allow-unauthenticated")
+	return console.BlameSettings(err, "pprof", "allow-unauthenticated")
 }
 
 // checkMesos detects invalid settings for Mesos at startup, rather than when the node becomes the leader. If each is valid
@@ -128,8 +128,9 @@ func (c *Config) checkMesos() error {
 	_, nameErr := scheduler.Framework{Name: c.Name}.Info()
 	_, credentialsErr := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
 	err := errors.Join(
-		setting.Blame(masterErr, "master"), tlsErr, setting.Blame(roleErr, sparkconf.Role.Name), setting.Blame(nameErr, "name"),
-		setting.Blame(credentialsErr, sparkconf.PrincipalFile.Name, sparkconf.MesosSecretFile.Name,
+		console.BlameSettings(masterErr, "master"), tlsErr, console.BlameSettings(roleErr, sparkconf.Role.Name),
+		console.BlameSettings(nameErr, "name"),
+		console.BlameSettings(credentialsErr, sparkconf.PrincipalFile.Name, sparkconf.MesosSecretFile.Name,
 			sparkconf.MesosSecret.Name, sparkconf.Principal.Name, "properties-file"),
 	)
 	if err != nil {
@@ -151,7 +152,7 @@ var errSecretSet = errors.New("The MesosClusterDispatcher does not support authe
 func (c *Config) checkProperties() []error {
 	var errs []error
 	if sparkconf.AuthSecret.IsSet(c.Spark) {
-		errs = append(errs, setting.Blame(errSecretSet, sparkconf.AuthSecret.Name))
+		errs = append(errs, console.BlameSettings(errSecretSet, sparkconf.AuthSecret.Name))
 	}
 	report := sparkconf.Check(c.Spark, sparkconf.Dispatcher|sparkconf.WebUI)
 	for _, w := range report.Wrong {
@@ -192,19 +193,19 @@ func (c *Config) checkProperties() []error {
 	return errs
 }
 
-// joinDistinct joins the errors that setting.Distinct keeps, after it has blamed those that name a property on it.
+// joinDistinct joins the errors that console.DistinctErrors keeps, after it has blamed those that name a property on it.
 func joinDistinct(errs ...error) error {
-	errs = setting.Split(errs...)
+	errs = console.SplitErrors(errs...)
 	for i, err := range errs {
 		if value, ok := errors.AsType[*sparkconf.ValueError](err); ok {
-			errs[i] = setting.Blame(err, value.Key)
+			errs[i] = console.BlameSettings(err, value.Key)
 		} else if invalid, ok := errors.AsType[*launch.InvalidError](err); ok && invalid.Key == sparkconf.Master.Name {
-			errs[i] = setting.Blame(err, "master") // the node sets that property from the flag
+			errs[i] = console.BlameSettings(err, "master") // the node sets that property from the flag
 		} else if ok {
-			errs[i] = setting.Blame(err, invalid.Key)
+			errs[i] = console.BlameSettings(err, invalid.Key)
 		}
 	}
-	return errors.Join(setting.Distinct(errs...)...)
+	return errors.Join(console.DistinctErrors(errs...)...)
 }
 
 // Exposed returns a warning for each of the configuration's key and token files that every user of this host can read.

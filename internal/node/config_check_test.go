@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const driverDefault = "spark.mesos.dispatcher.driverDefault."
@@ -25,7 +25,7 @@ func TestDriverDefaultsThatCannotWorkAreLogged(t *testing.T) {
 	} {
 		cfg := single(t)
 		cfg.Spark = sparkconf.New(map[string]string{driverDefault + key: c.value})
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		start(t, cfg)
 		if text := log.String(); !strings.Contains(text, driverDefault+key) || !strings.Contains(text, c.want) {

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 var unset = regexp.MustCompile(`,?"\w+":null`)
@@ -73,7 +73,7 @@ func TestContainersOfExecutorsReachMesos(t *testing.T) {
 			body := compact(t, api.Application{
 				ID: name, Name: name, DriverURL: "spark://CoarseGrainedScheduler@h:1", SparkHome: "/opt/spark", Properties: c.properties,
 			})
-			wait.Until(t, "the application to be taken", func() bool {
+			testutil.WaitUntil(t, "the application to be taken", func() bool {
 				status, _ := do(t, http.MethodPost, apps, body)
 				return status == http.StatusCreated || status == http.StatusOK
 			})

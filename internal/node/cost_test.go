@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // submitter starts a node, and returns a function that submits a driver that is too large to be launched.
@@ -31,7 +31,7 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 	cfg.Spark = sparkconf.New(map[string]string{"spark.mesos.maxDrivers": "1000000", "spark.mesos.dispatcher.driverMaster": driverMaster})
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
 	n := start(t, cfg)
-	wait.Until(t, "ready", func() bool {
+	testutil.WaitUntil(t, "ready", func() bool {
 		status, _ := get(t, n.WebURL()+"/readyz")
 		return status == http.StatusOK
 	})

@@ -10,14 +10,17 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/deadlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
-// The leader searches for deadlocks in the background, with package deadlock, and the followers poll it for the result.
+// The leader searches for deadlocks in the background, and the followers poll it for the result.
 // Every node caches the latest report for its API, its web UI and its metrics.
+//
+// A search has two steps, which do no I/O and read no clock. A deadlockWatch records which applications have been
+// stalled for a while. findDeadlocks then asks the planner's model which of them would get no executor even if all other
+// work ended.
 
 const (
 	// deadlockDelay is how long applications must have waited before they can count as deadlocked. deadlockChecks is
@@ -115,7 +118,7 @@ func hostsApplication(v *fsm.View) bool {
 // except for subscribedAt, are log times.
 type deadlockSearch struct {
 	subscribedAt time.Time // identifies the subscription
-	watch        deadlock.Watch
+	watch        deadlockWatch
 	idle         *planner.IdleCluster // the agents as they would be if all work ended
 	requestedAt  time.Time            // when the master was last asked for its agents
 	listedAt     time.Time            // when it last listed any
@@ -124,7 +127,7 @@ type deadlockSearch struct {
 // run returns the deadlocks among the applications that have been stalled for at least minWait.
 func (s *deadlockSearch) run(ctx context.Context, n *Node, minWait time.Duration) []api.Deadlock {
 	v, now := n.state.View(), n.logTime()
-	stalled := s.watch.Stalled(v, now, minWait, n.wantOf)
+	stalled := s.watch.stalled(v, now, minWait, n.wantOf)
 	if len(stalled) == 0 {
 		return nil
 	}
@@ -137,14 +140,14 @@ func (s *deadlockSearch) run(ctx context.Context, n *Node, minWait time.Duration
 			s.idle = idle
 		}
 	}
-	return deadlock.Find(v, stalled, s.idle)
+	return findDeadlocks(v, stalled, s.idle)
 }
 
 // wantOf returns what an application waits for, or false if more room would not help it.
-func (n *Node) wantOf(a *fsm.App) (deadlock.Want, bool) {
+func (n *Node) wantOf(a *fsm.App) (deadlockWant, bool) {
 	shortage, settings := n.host.Shortage(a)
 	if shortage == nil || shortage.Paused != nil || shortage.MaxCores || shortage.MaxGPUs {
-		return deadlock.Want{}, false
+		return deadlockWant{}, false
 	}
 	w := &planner.Waiter{App: a, Executor: planner.Need{Constraints: settings.Constraints}}
 	w.Executor.Size = room.Of(max(shortage.Needs.Cores, 1), shortage.Needs.MemMiB, shortage.Needs.GPUs)
@@ -160,5 +163,5 @@ func (n *Node) wantOf(a *fsm.App) (deadlock.Want, bool) {
 		w.Task = room.Of(float64(settings.TaskCPUs), 0, 0)
 	}
 	finite := settings.CoresMax > 0 || a.Total(shortage.Profile) < fsm.Unlimited
-	return deadlock.Want{Waiter: w, Finite: finite}, true
+	return deadlockWant{Waiter: w, finite: finite}, true
 }

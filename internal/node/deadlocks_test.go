@@ -67,7 +67,7 @@ func TestAnApplicationWantsRoomForOneExecutorUnlessItsOwnLimitStopsIt(t *testing
 			app, _ := n.state.App(id)
 			got := "nothing"
 			if w, ok := n.wantOf(app); ok {
-				got = fmt.Sprintf("%v %s %t %t", w.Executor.Size, w.Executor.Role, w.Executor.AcceptsGPUs, w.Finite)
+				got = fmt.Sprintf("%v %s %t %t", w.Executor.Size, w.Executor.Role, w.Executor.AcceptsGPUs, w.finite)
 			}
 			assert.Equal(t, "what "+id+" wants", got, c.want)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -103,7 +104,7 @@ func (n *Node) transferLeadership(ctx context.Context, reason error) {
 	}
 	n.workers.Go(func() {
 		if n.handover.Try(ctx, reason) {
-			n.service.Record(&fsm.ClusterEvent{What: fsm.JournalLeadershipHandedOver, Message: n.cfg.ID + cause})
+			n.service.Record(&fsm.ClusterEvent{What: fsmpb.JournalLeadershipHandedOver, Message: n.cfg.ID + cause})
 		}
 	})
 }

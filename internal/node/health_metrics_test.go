@@ -10,7 +10,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/metrics"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -32,7 +31,7 @@ func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
 		},
 	} {
 		reg := prometheus.NewPedanticRegistry()
-		reg.MustRegister(metrics.Health{Self: "n1", Cluster: func(context.Context) (api.Cluster, error) { return c, nil }, ViewOf: ViewOf})
+		reg.MustRegister(healthMetrics{self: "n1", cluster: func(context.Context) (api.Cluster, error) { return c, nil }})
 		families, err := reg.Gather()
 		var words []string
 		for _, f := range families {
@@ -49,7 +48,7 @@ func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
 
 func TestCertificatesAreExportedInSeconds(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(metrics.Certificates(func() []*fsm.Certificate {
+	reg.MustRegister(certificateMetrics(func() []*fsm.Certificate {
 		return []*fsm.Certificate{{File: "node.pem", ExpiresMs: 9000, RenewMs: 7000}}
 	}))
 	families := assert.Must(reg.Gather()) // sorted by name

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -75,7 +75,7 @@ func (c *Config) holdWarnings() []string {
 	if !c.hasHold() {
 		return nil
 	}
-	return []string{fmt.Sprintf(hold.WarningPrefix+" %d, so newer features are off; "+
+	return []string{fmt.Sprintf(propose.HoldWarningPrefix+" %d, so newer features are off; "+
 		"once you no longer need to roll back, remove %s and restart it", c.reportedCommandSet(), sparkconf.HoldCommandSet.Name)}
 }
 
@@ -102,7 +102,7 @@ func (n *Node) explainHeldRestore(err error) error {
 	}
 	for _, m := range n.store.Status().Members {
 		announced, _ := n.state.Node(m.ID)
-		if hold.Announced(announced) {
+		if propose.AnnouncedHold(announced) {
 			return fmt.Errorf("%w; nothing has changed. %s has %s, but the leader does not: "+
 				"run 'ha-dispatcher cluster transfer %s', or end the hold first", err, m.ID, name, m.ID)
 		}

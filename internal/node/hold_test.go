@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -130,7 +130,7 @@ func TestOneNodeHoldsTheClusterEvenWhileItIsDown(t *testing.T) {
 		c := startHeld(t, 3, map[string]string{"n3": oldest})
 		holder := c.Nodes[2]
 		c.awaitHolders("n3")
-		browser := http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(c.network, net.Dialer{})}}
+		browser := http.Client{Transport: &http.Transport{DialContext: netutil.DialFunc(c.network, net.Dialer{})}}
 		resp, err := browser.Get(c.Nodes[0].Inside().WebURL() + "/cluster")
 		assert.NoError(t, err)
 		defer resp.Body.Close()

@@ -8,17 +8,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
 )
 
-// This file configures the host of client-mode applications (package backend/host), which a node runs if
+// This file configures the host of client-mode applications (package apphost), which a node runs if
 // Config.Backends is set.
 
 // newHost creates the host of client-mode applications. queues has the priorities of the declared queues.
-func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host.Host, error) {
+func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*apphost.Host, error) {
 	c := &n.cfg
 	failoverTimeout, maxApps, err := c.appLimits()
 	if err != nil {
@@ -33,8 +33,8 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		return nil, err
 	}
 	home, _ := c.env("SPARK_HOME")
-	hostCfg := host.Config{
-		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, Queues: queues,
+	hostCfg := apphost.Config{
+		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, Queues: queues, NewMesos: n.appMesos,
 		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark),
 		SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home), HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
 		FailoverTimeout: failoverTimeout, MaxApplications: int(maxApps),
@@ -49,12 +49,11 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(), Redaction: n.service.Redaction(),
 		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
 	}
-	hostCfg.NewMesos = n.appMesos
 	if c.TuneHost != nil {
 		c.TuneHost(&hostCfg)
 	}
 	hostCfg.Tune = n.withExecutorFiles(hostCfg.Tune)
-	return host.New(hostCfg)
+	return apphost.New(hostCfg)
 }
 
 // smallestExecutor implements dispatcher.Config.SmallestExecutor: it returns the minimum that a driver's application needs
@@ -100,8 +99,9 @@ func memoryWithPlugin(conf sparkconf.Conf, s *backend.Settings) (float64, error)
 func (c *Config) appLimits() (failoverTimeout time.Duration, maxApps int64, err error) {
 	failoverTimeout, err = sparkconf.AppFailoverTimeout.Get(c.Spark)
 	maxApps, maxAppsErr := sparkconf.MaxApps.Get(c.Spark)
-	if err == nil && (failoverTimeout < host.MinFailoverTimeout || failoverTimeout > host.MaxFailoverTimeout) {
-		err = fmt.Errorf("%s must be between %v and %v", sparkconf.AppFailoverTimeout.Name, host.MinFailoverTimeout, host.MaxFailoverTimeout)
+	if err == nil && (failoverTimeout < apphost.MinFailoverTimeout || failoverTimeout > apphost.MaxFailoverTimeout) {
+		err = fmt.Errorf("%s must be between %v and %v", sparkconf.AppFailoverTimeout.Name, apphost.MinFailoverTimeout,
+			apphost.MaxFailoverTimeout)
 	}
-	return failoverTimeout, maxApps, errors.Join(setting.Blame(err, sparkconf.AppFailoverTimeout.Name), maxAppsErr)
+	return failoverTimeout, maxApps, errors.Join(console.BlameSettings(err, sparkconf.AppFailoverTimeout.Name), maxAppsErr)
 }

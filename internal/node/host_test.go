@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestHostingIsRefusedWithAWrongConfiguration(t *testing.T) {
@@ -37,12 +37,12 @@ func TestApplicationsCanRegisterWhileMesosIsDown(t *testing.T) {
 	cfg.Backends, cfg.User = true, "spark"
 	n := start(t, cfg)
 	app := `{"id":"pi","name":"pi","driverUrl":"spark://CoarseGrainedScheduler@h:1","sparkHome":"/s","properties":{}}`
-	wait.Until(t, "an application to be taken", func() bool {
+	testutil.WaitUntil(t, "an application to be taken", func() bool {
 		status, _ := do(t, http.MethodPost, n.RESTURL()+"/v1/apps", app)
 		return status == http.StatusCreated || status == http.StatusOK
 	})
 	var st api.AppStatus
-	wait.Until(t, "the reason why nothing happens", func() bool {
+	testutil.WaitUntil(t, "the reason why nothing happens", func() bool {
 		_, body := get(t, n.RESTURL()+"/v1/apps/pi")
 		if err := json.Unmarshal([]byte(body), &st); err != nil {
 			t.Fatalf("decoding %s: %v", body, err)
@@ -68,7 +68,7 @@ func TestApplicationsCanRegisterWhileMesosIsDown(t *testing.T) {
 	}
 	// A framework may be left in Mesos, so Mesos must be asked.
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
-	wait.Until(t, "its end", func() bool {
+	testutil.WaitUntil(t, "its end", func() bool {
 		_, body := get(t, n.RESTURL()+"/v1/apps/pi")
 		return strings.Contains(body, `"STOPPED"`)
 	})
@@ -76,10 +76,10 @@ func TestApplicationsCanRegisterWhileMesosIsDown(t *testing.T) {
 
 func TestTheNodesPropertiesReachItsHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var got host.Config
+		var got apphost.Config
 		startGuarded(t, func(c *node.Config) {
 			c.Backends, c.User = true, "spark"
-			c.TuneHost = func(h *host.Config) { got = *h }
+			c.TuneHost = func(h *apphost.Config) { got = *h }
 			c.Env = env(map[string]string{"SPARK_HOME": "/spark"})
 			c.Spark = sparkconf.New(map[string]string{
 				sparkconf.AppUsers.Name: "ann,bob", sparkconf.Role.Name: "eng", sparkconf.HistoryServerURL.Name: "http://history",

@@ -19,11 +19,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestLogLinesAreThoseOfSlog(t *testing.T) {
@@ -129,7 +128,7 @@ func TestLinesWhoseWriteFailsAreCounted(t *testing.T) {
 
 // unreliableLog is a log that can be slow or blocked.
 type unreliableLog struct {
-	logbuffer.Buffer
+	testutil.LogBuffer
 	delay   time.Duration // of each write
 	blocked atomic.Bool
 	resumed chan struct{}
@@ -147,7 +146,7 @@ func (l *unreliableLog) Write(p []byte) (int, error) {
 		<-l.resumed
 	}
 	time.Sleep(l.delay)
-	return l.Buffer.Write(p)
+	return l.LogBuffer.Write(p)
 }
 
 // logNumbered logs lines of about a kilobyte, with the numbers from 0 to count-1.
@@ -277,12 +276,12 @@ func TestANodeWithABlockedLogLaunchesDriversAndWarns(t *testing.T) {
 	defer resume()
 	awaitText := func(url, text string) {
 		t.Helper()
-		wait.Until(t, text+" at "+url, func() bool {
+		testutil.WaitUntil(t, text+" at "+url, func() bool {
 			_, body := get(t, url)
 			return strings.Contains(body, text)
 		})
 	}
-	wait.Until(t, "the node to be ready", func() bool {
+	testutil.WaitUntil(t, "the node to be ready", func() bool {
 		ready, _ := n.Ready(t.Context())
 		return ready
 	})
@@ -316,7 +315,9 @@ func TestAuditLinesSurviveAKill(t *testing.T) {
 		<-start(t, cfg).Done()
 		return
 	}
-	addr, master, dir := port.Addr(t), port.Addr(t), t.TempDir()
+	addr := netutil.ReserveAddr(t)
+	master := netutil.ReserveAddr(t)
+	dir := t.TempDir()
 	localmesos.ForTest(t, localmesos.Options{Addr: master})
 	log, err := os.Create(filepath.Join(dir, "log"))
 	assert.NoError(t, err)
@@ -336,7 +337,7 @@ func TestAuditLinesSurviveAKill(t *testing.T) {
 		_, _ = new(bytes.Buffer).ReadFrom(resp.Body)
 		return resp.Header.Get("X-Request-Id")
 	}
-	wait.Until(t, "the node", func() bool { return submit() != "" })
+	testutil.WaitUntil(t, "the node", func() bool { return submit() != "" })
 	var (
 		mu       sync.Mutex
 		answered []string

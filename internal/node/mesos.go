@@ -9,14 +9,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/tlsfiles"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -117,7 +115,7 @@ func (c *Config) withConnection(sc scheduler.Config) (_ scheduler.Config, err er
 }
 
 // mesosTLS returns the TLS configuration for connections to Mesos, or nil if they use plain HTTP.
-func (c *Config) mesosTLS() (*tls.Config, error) { return tlsfiles.ForMesos(c.env, c.Logger) }
+func (c *Config) mesosTLS() (*tls.Config, error) { return MesosTLS(c.env, c.Logger) }
 
 // masters returns how a scheduler client finds the leading Mesos master: either a list of addresses or, for a zk://
 // URL, the node's shared detector.
@@ -147,11 +145,11 @@ func (c *Config) printableMaster() string {
 
 // master returns the client of the leading master's operator API. There is only one, because it remembers how slow the
 // master is.
-func (n *Node) master() *operator.Client { return n.operator }
+func (n *Node) master() *mesosapi.Client { return n.operator }
 
 // newSandboxReader returns a reader for the files of tasks, which uses this node's own Mesos credentials. It takes the
 // leading master from the replicated state, so it also works on a follower.
-func (n *Node) newSandboxReader() (*sandbox.Reader, error) {
+func (n *Node) newSandboxReader() (*mesosapi.FileReader, error) {
 	tlsCfg, err := n.cfg.mesosTLS()
 	if err != nil {
 		return nil, err
@@ -160,13 +158,13 @@ func (n *Node) newSandboxReader() (*sandbox.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &sandbox.Reader{
+	return &mesosapi.FileReader{
 		Master:      func() string { return n.state.Framework().Master },
 		Credentials: credentials,
 		// Limit idle connections: requests may go to any of thousands of agents, and to some of them constantly.
 		Client: &http.Client{Transport: &http.Transport{
-			DialContext:     dial.ContextFunc(n.cfg.Network, net.Dialer{}),
-			TLSClientConfig: mesostls.Compatible(tlsCfg), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
+			DialContext:     netutil.DialFunc(n.cfg.Network, net.Dialer{}),
+			TLSClientConfig: certs.ForMesos(tlsCfg), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
 			ForceAttemptHTTP2: tlsCfg == nil,
 		}},
 	}, nil

@@ -16,9 +16,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 )
 
 // secureMesos starts a Mesos behind TLS. It returns its address and the file of
@@ -42,9 +42,9 @@ func secureMesos(t *testing.T) (addr, caFile string) {
 
 // elect enters a master into ZooKeeper like Mesos, under a name that its
 // certificate contains; nothing listens at the IP address.
-func elect(t *testing.T, zk *zkfixture.Server, addr string) {
+func elect(t *testing.T, zk *fixture.ZooKeeper, addr string) {
 	t.Helper()
-	c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{zk.Addr()}})
+	c, err := zookeeper.Dial(t.Context(), zookeeper.Config{Servers: []string{zk.Addr()}})
 	assert.NoError(t, err)
 	t.Cleanup(c.Close)
 	host, port, err := net.SplitHostPort(addr)
@@ -66,7 +66,7 @@ func secured(t *testing.T, master, caFile string) node.Config {
 // A master found through ZooKeeper is called by its name, which its certificate
 // contains, and not by its IP address.
 func TestNodeSpeaksToMesosByHTTPSWithARealZooKeeper(t *testing.T) {
-	zk := zkfixture.Require(t)
+	zk := fixture.RequireZooKeeper(t)
 	addr, caFile := secureMesos(t)
 	elect(t, zk, addr)
 	for name, master := range map[string]string{
@@ -76,7 +76,7 @@ func TestNodeSpeaksToMesosByHTTPSWithARealZooKeeper(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := start(t, secured(t, master, caFile))
-			wait.Until(t, "the subscription", func() bool { ready, _ := n.Ready(t.Context()); return ready })
+			testutil.WaitUntil(t, "the subscription", func() bool { ready, _ := n.Ready(t.Context()); return ready })
 			if at := n.State().Framework().Master; at != "https://"+addr {
 				t.Errorf("subscribed at %s, want https://%s", at, addr)
 			}
@@ -87,7 +87,7 @@ func TestNodeSpeaksToMesosByHTTPSWithARealZooKeeper(t *testing.T) {
 func TestAMesosWithAnUnknownAuthorityIsNotTrusted(t *testing.T) {
 	addr, _ := secureMesos(t)
 	n := start(t, secured(t, "mesos://"+addr, ""))
-	wait.Until(t, "the refusal", func() bool {
+	testutil.WaitUntil(t, "the refusal", func() bool {
 		err := n.LeaderStatus().Err
 		return err != nil && strings.Contains(err.Error(), "certificate")
 	})
@@ -97,7 +97,7 @@ func TestAMesosWithAnUnknownAuthorityIsNotTrusted(t *testing.T) {
 func TestTheAgentsOfAMesosWithTLSAreListed(t *testing.T) {
 	addr, caFile := secureMesos(t)
 	n := start(t, secured(t, "mesos://"+addr, caFile))
-	wait.Until(t, "the subscription", func() bool { ready, _ := n.Ready(t.Context()); return ready })
+	testutil.WaitUntil(t, "the subscription", func() bool { ready, _ := n.Ready(t.Context()); return ready })
 	if status, body := get(t, n.RESTURL()+"/v1/agents"); status != 200 || !strings.Contains(body, `"cpus"`) {
 		t.Errorf("got %d %s, want 200 and the agents' cpus", status, body)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/metricsdoc"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 //go:generate go test -run ^TestTheReferenceOfMetricsIsUpToDate$ . -update
@@ -21,10 +21,10 @@ func TestTheReferenceOfMetricsIsUpToDate(t *testing.T) {
 	cfg.Registry, cfg.Backends = prometheus.NewRegistry(), true
 	cfg.Logger = slog.New(logging.NewHandler(io.Discard, slog.LevelInfo, false))
 	n := start(t, cfg)
-	wait.Until(t, "the node to lead and try Mesos", func() bool { return n.LeaderStatus().Err != nil })
+	testutil.WaitUntil(t, "the node to lead and try Mesos", func() bool { return n.LeaderStatus().Err != nil })
 	_, err := framework.NewMetrics(cfg.Registry, "backend") // as the first application does
 	assert.NoError(t, err)
-	metricsdoc.Check(t, "../../../docs/reference/metrics.md", metricsdoc.Part{
+	metricsdoc.Check(t, "../../docs/reference/metrics.md", metricsdoc.Part{
 		Name: "node", Subjects: metricSubjects,
 		Types: map[string]string{
 			"ha_dispatcher_guarantee_longest_wait_seconds": "gauge",
@@ -40,7 +40,7 @@ var metricSubjects = []metricsdoc.Subject{
 		Intro: "These metrics report what [`cluster health`](../operations.md#health) shows.",
 	},
 	{
-		Title: "Drivers", Intro: "Every node has all drivers, so use `max` across the nodes.",
+		Title: "Drivers", Intro: "Every node knows about all drivers, so use `max` across the nodes.",
 		Prefixes: []string{
 			"waiting_", "launched_", "retry_", "finished_", "impossible_", "paused", "unplaced_", "deadlocked_", "queue_room", "agent_failed_",
 			"agents_out_of_service",
@@ -49,21 +49,23 @@ var metricSubjects = []metricsdoc.Subject{
 	{
 		Title: "Usage and limits", Prefixes: []string{"quota_"},
 		Intro: "`kind` is `queue` or `user`. All nodes report the same values, so use `max`.\n" +
-			"The 100 busiest queues and the 100 busiest users have their own series. The others are added up under the empty name.",
+			"The 100 busiest queues and the 100 busiest users have their own series. " +
+			"The others are added up in a series whose `name` is empty.",
 	},
 	{
 		Title: "Costs", Prefixes: []string{"queue_", "user_"},
-		Intro: "Only the leader counts, so use `sum`. The counters miss any time without a leader, " +
-			"which [`usage`](../operations.md#what-queues-and-users-cost) does not.",
+		Intro: "Only the leader increments these counters, so use `sum`. They miss periods without a leader, " +
+			"which [`usage`](../operations.md#what-queues-and-users-cost) includes.",
 	},
 	{
 		Title: "Guarantees and preemption", Prefixes: []string{"guarantee_", "preemption_", "claims"},
 		Intro: "Every node reports the `guarantee_` gauges, so use `max`. Only the leader counts preemptions, so use `sum` for those.\n\n" +
-			"- The gauges cover the 100 guaranteed queues with the longest waits. The others are combined under the empty name.\n" +
-			"- `longest_wait_seconds` ignores a job if its room is already free, its driver is still starting, " +
+			"- The gauges cover the 100 guaranteed queues with the longest waits. " +
+			"The others are combined in a series whose `queue` is empty.\n" +
+			"- `longest_wait_seconds` ignores a job if enough resources are already free for it, its driver is still starting, " +
 			"or it needs more than the whole guarantee.\n" +
-			"- `blocked_jobs` counts a job whether or not it claims room.\n" +
-			"- In `executors_lost_total`, the empty name stands for applications outside the declared queues.\n" +
+			"- `blocked_jobs` includes jobs that have not claimed any resources.\n" +
+			"- In `executors_lost_total`, an empty `queue` stands for applications outside the declared queues.\n" +
 			"- The `stage` of a [claim](../sharing.md#who-waits-for-whom) is `guaranteed`, `running`, `queued` or `growing`.",
 	},
 	{

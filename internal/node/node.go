@@ -18,16 +18,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/metrics"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/tlsfiles"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/agents"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -40,12 +37,12 @@ type Node struct {
 	store     *raftstore.Store
 	service   *dispatcher.Service
 	leader    *dispatcher.Leader
-	host      *host.Host       // nil without Config.Backends
-	sandboxes *sandbox.Reader  // reads the files of tasks on their agents
-	operator  *operator.Client // shares the connections and credentials of sandboxes
-	agents    *agents.List
+	host      *apphost.Host        // nil without Config.Backends
+	sandboxes *mesosapi.FileReader // reads the files of tasks on their agents
+	operator  *mesosapi.Client     // shares the connections and credentials of sandboxes
+	agents    *query.AgentList
 	uploads   *upload.Store
-	backups   *backup.Saver
+	backups   *nodeadmin.Saver
 	encrypts  bool // the node has an encryption key
 	// frameworkHidden is set by watchFrameworkUser if Mesos does not show the framework although it is subscribed.
 	frameworkHidden atomic.Bool
@@ -54,8 +51,8 @@ type Node struct {
 	// assembled is closed once service, leader and host are set. The node may win an election before then.
 	assembled chan struct{}
 	// preemptions and costs count only while this node leads.
-	preemptions *metrics.Preemptions
-	costs       *metrics.Costs
+	preemptions *preemptionMetrics
+	costs       *costMetrics
 	// frameworkUser is the latest result of watchFrameworkUser, or nil.
 	frameworkUser atomic.Pointer[string]
 
@@ -68,7 +65,7 @@ type Node struct {
 	pprof   *http.Server
 	pprofLn net.Listener // nil without Config.PprofAddr
 
-	tlsFiles *tlsfiles.Set
+	tlsFiles *tlsFiles
 	tokenUse *tokenUse // accepted tokens that the state does not mark as in use yet
 
 	cancel      context.CancelFunc // stops the workers
@@ -113,17 +110,19 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	dispatcherCfg.NewMesos, dispatcherCfg.WebhookDialer = n.driverMesos, cfg.Network
 
-	// Open the store. From then on, it may call answerQuery and checkEligibility, which wait for n.assembled.
+	// Create the HTTP clients of Mesos.
 	if n.sandboxes, err = n.newSandboxReader(); err != nil {
 		return nil, fmt.Errorf("mesos: %w", err)
 	}
-	n.operator = &operator.Client{Master: n.sandboxes.Master, HTTP: n.sandboxes.Client, Credentials: n.sandboxes.Credentials}
+	n.operator = &mesosapi.Client{Master: n.sandboxes.Master, HTTP: n.sandboxes.Client, Credentials: n.sandboxes.Credentials}
 	dispatcherCfg.ReadFile = n.sandboxes.Read
 	dispatcherCfg.LiveTasks = n.master().LiveTasks
 	dispatcherCfg.PrivateElection = func() bool {
 		d, err := cfg.masterDetector() // fails unless the master is a zk:// URL
 		return err == nil && d.IsPrivate()
 	}
+
+	// Open the store. From then on, it may call answerQuery and checkEligibility, which wait for n.assembled.
 	if err := cfg.checkIdleHold(); err != nil {
 		return nil, err
 	}
@@ -143,7 +142,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.startEligibility()
 
 	// Load the certificates, and open the uploaded files and the backups. All of these need the store.
-	if n.tlsFiles, err = loadCertificates(cfg, n.store); err != nil {
+	if n.tlsFiles, err = loadTLSFiles(&n.cfg, n.store); err != nil {
 		return nil, err
 	}
 	if err := n.openUploads(raftCfg.DataDir, dispatcherCfg.Clock); err != nil {
@@ -190,26 +189,27 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// registerMetrics registers the collectors of package metrics. queues has the priorities of the declared queues.
+// registerMetrics registers the node's own collectors. queues has the priorities of the declared queues.
 func (n *Node) registerMetrics(queues map[string]float64) error {
-	reg, b := n.cfg.Registry, n.board()
+	n.costs = newCostMetrics(n.state)
+	n.preemptions = newPreemptionMetrics(n.state, queues)
+	b := n.board()
 	for _, c := range []prometheus.Collector{
-		metrics.Health{Self: n.cfg.ID, Cluster: n.reporting().Cluster, ViewOf: ViewOf},
-		metrics.ExpiringTokens(n.expiringTokens),
-		metrics.Agents{Failing: n.agents.Failing, Paused: n.agents.Paused},
-		metrics.Certificates(n.tlsFiles.Certificates),
+		healthMetrics{self: n.cfg.ID, cluster: n.reporting().Cluster},
+		n.tokenMetrics(),
+		agentMetrics{n.agents},
+		certificateMetrics(n.tlsFiles.certificates),
+		deadlockMetrics{&n.deadlocks},
+		guaranteeMetrics{state: n.state, logTime: n.logTime, delay: b.PreemptAfter + b.PreemptGrace},
+		claimMetrics{b},
+		n.costs,
+		n.preemptions,
 	} {
-		if err := reg.Register(c); err != nil {
+		if err := n.cfg.Registry.Register(c); err != nil {
 			return err
 		}
 	}
-	n.costs = metrics.NewCosts(n.state)
-	n.preemptions = metrics.NewPreemptions(n.state, queues)
-	if err := errors.Join(reg.Register(metrics.Deadlocks(n.deadlocks.all)), reg.Register(n.costs)); err != nil {
-		return err
-	}
-	guarantees := metrics.Guarantees{State: n.state, LogTime: n.logTime, Delay: b.PreemptAfter + b.PreemptGrace}
-	return errors.Join(reg.Register(guarantees), reg.Register(metrics.Claims{Board: b}), reg.Register(n.preemptions))
+	return nil
 }
 
 // run starts the node's background workers and its HTTP servers. They run until Close or Crash.
@@ -219,7 +219,7 @@ func (n *Node) run() {
 	whileLeader := func(lead func(context.Context, uint64) error) {
 		n.workers.Go(func() { _ = n.store.RunWhileLeader(ctx, lead) }) // returns only when the node stops
 	}
-	whileLeader(n.costs.Lead)
+	whileLeader(n.costs.lead)
 	n.workers.Go(func() {
 		err := n.store.RunWhileLeader(ctx, n.leader.Lead)
 		if ctx.Err() == nil {
@@ -234,7 +234,7 @@ func (n *Node) run() {
 				n.cfg.Logger.Error("this node can no longer host applications", "error", err)
 			}
 		})
-		whileLeader(n.preemptions.Lead)
+		whileLeader(n.preemptions.lead)
 	}
 	// Stop the node if its store fails. This goroutine is not a worker, because Crash waits for the workers.
 	go func() {

@@ -13,12 +13,12 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -59,8 +59,8 @@ func TestRealOtherUnixUsersAreRefusedWithoutAuthentication(t *testing.T) {
 	assert.Equal(t, "Mesos for another user", statusFor(t, other, mesos.URL()+"/state"), 0)
 
 	cfg := single(t)
-	log := new(logbuffer.Buffer)
-	cfg.Transport, cfg.RaftAddr = nil, port.Addr(t)
+	log := new(testutil.LogBuffer)
+	cfg.Transport, cfg.RaftAddr = nil, netutil.ReserveAddr(t)
 	cfg.PprofAddr = "127.0.0.1:0"
 	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	cfg.Peers = []node.Peer{{ID: "n1", Raft: cfg.RaftAddr}}

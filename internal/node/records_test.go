@@ -28,13 +28,13 @@ import (
 // startAccepting starts a node that accepts drivers without a Mesos.
 func startAccepting(t *testing.T, change func(*node.Config)) *guardedNode {
 	n := startGuarded(t, change)
-	n.commit(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+	n.commit(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
 		Event: fsm.FrameworkSubscribe, FrameworkId: cmp.Or(n.State().Framework().ID, "fw"), Master: "m",
 	})
 	return n
 }
 
-func (n *guardedNode) commit(number fsm.Number, body proto.Message) {
+func (n *guardedNode) commit(number fsmpb.Number, body proto.Message) {
 	n.t.Helper()
 	r, err := propose.WithRetry(n.t.Context(), n.Store(), number, propose.Stamp(time.Now(), "", ""), body)
 	assert.NoError(n.t, err)
@@ -75,8 +75,8 @@ func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
 		"after failed fetches": {"x", (*guardedNode).failFetches, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var hosting *host.Config
-			n := startAccepting(t, func(c *node.Config) { c.Backends, c.TuneHost = true, func(h *host.Config) { hosting = h } })
+			var hosting *apphost.Config
+			n := startAccepting(t, func(c *node.Config) { c.Backends, c.TuneHost = true, func(h *apphost.Config) { hosting = h } })
 			hash := fmt.Sprintf("%x", sha256.Sum256([]byte("x")))
 			assert.NoError(t, n.Uploads().Put(t.Context(), "", hash, 1, strings.NewReader("x")))
 			r, err := n.Service().Submit(t.Context(), launch.Submission{AppResource: "app.jar", MainClass: "Main", Properties: map[string]string{
@@ -84,8 +84,8 @@ func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
 			}}, dispatcher.Request{})
 			assert.NoError(t, err)
 			attempt := &fsmpb.Launch{DriverId: r.DriverID, TaskId: r.DriverID, FrameworkId: "fw-" + r.DriverID}
-			n.commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
-			n.commit(fsm.NumberHostApp, &fsmpb.HostApp{
+			n.commit(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
+			n.commit(fsmpb.NumberHostApp, &fsmpb.HostApp{
 				App: &fsmpb.RegisterApp{AppId: "a", FrameworkId: "fw-a"}, FailoverTimeoutMs: 60_000, SecretHash: []byte(test.secret),
 			})
 			if test.change != nil {
@@ -113,20 +113,20 @@ func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
 func (n *guardedNode) loseFiles() {
 	synctest.Wait() // or a check that is under way would find them again
 	for f := range n.State().View().Files {
-		n.commit(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, UsedMs: f.UsedMs, Lost: true}}})
+		n.commit(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, UsedMs: f.UsedMs, Lost: true}}})
 	}
 }
 
 // failFetches drops two executors of the application "a", half a minute apart.
 func (n *guardedNode) failFetches() {
 	subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw-a"}
-	n.commit(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: "a", Event: subscribed})
-	n.commit(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: "a", Totals: []*fsm.ProfileTotal{{Total: 1}}})
+	n.commit(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: "a", Event: subscribed})
+	n.commit(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "a", Totals: []*fsm.ProfileTotal{{Total: 1}}})
 	for i, pause := range []time.Duration{0, 30 * time.Second} {
 		time.Sleep(pause)
 		launches := []*fsmpb.ExecutorLaunch{{Number: uint64(i), Uploads: true}}
-		n.commit(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "a", Launches: launches})
-		dropped := []*fsm.Status{{TaskId: fmt.Sprint(i), State: int32(fsm.TaskDropped)}}
-		n.commit(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: "a", Statuses: dropped})
+		n.commit(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "a", Launches: launches})
+		dropped := []*fsm.Status{{TaskId: fmt.Sprint(i), State: int32(fsmpb.TaskDropped)}}
+		n.commit(fsmpb.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: "a", Statuses: dropped})
 	}
 }

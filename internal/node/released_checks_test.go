@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -76,10 +77,34 @@ func (d releasedData) checkLasting(n *node.Node) {
 func (d releasedData) checkProgress(n *node.Node) {
 	d.t.Helper()
 	d.compareShown(n, "schedule list", "/v1/schedules", "schedules")
-	d.compareShown(n, "queue list", "/v1/queues", "queues")
+	d.checkQueues(n)
 	d.checkJournal(n)
 	d.checkOutcomes(n)
 	d.checkApplications(n)
+}
+
+// checkQueues compares the list of queues. Up to 0.9.0, waitingSince was a log time. So a waiting driver must still have that
+// log time, and today's list must show the time of day that is stored with it.
+func (d releasedData) checkQueues(n *node.Node) {
+	d.t.Helper()
+	want := d.shown("queue list")
+	if want == nil {
+		return
+	}
+	format := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
+	timesOfDay := map[any]string{}
+	for first := range n.Service().State().View().Groups {
+		timesOfDay[format(first.WaitingSince())] = format(max(first.ChangedMs, first.NotBeforeMs))
+	}
+	for _, queue := range objects(want) {
+		usage, _ := queue["usage"].(object)
+		for _, o := range []object{queue, usage} {
+			if logTime, waits := o["waitingSince"]; waits {
+				o["waitingSince"] = timesOfDay[logTime] // empty, and so unequal, if no driver has that log time
+			}
+		}
+	}
+	d.compare("queue list", want, answer[object](d.t, n, "/v1/queues")["queues"])
 }
 
 func (d releasedData) checkDrivers(n *node.Node) {

@@ -13,15 +13,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -45,13 +44,13 @@ func TestReleasedRecoveredClusterKeepsALostNodeOut(t *testing.T) {
 		assert.NoError(t, os.Rename(d.file("lost-n1"), n1))
 		nodes := d.open()
 		if d.Commit == "f0d0a8a" { // the data of release 0.6.0 does not make n1 stop
-			wait.Until(t, "n1 to be reported as a stranger", func() bool {
+			testutil.WaitUntil(t, "n1 to be reported as a stranger", func() bool {
 				return slices.ContainsFunc(answer[api.Cluster](t, nodes[1], "/v1/cluster").Nodes, func(n api.ClusterNode) bool {
 					return n.ID == "n1" && !n.Healthy && strings.Contains(n.Problem, "another cluster")
 				})
 			})
 		} else {
-			wait.Until(t, "n1 to stop", func() bool { return nodes[0].Store().Err() != nil })
+			testutil.WaitUntil(t, "n1 to stop", func() bool { return nodes[0].Store().Err() != nil })
 			assert.ErrorIs(t, "its reason", nodes[0].Store().Err(), raftstore.ErrReplaced)
 			isUnhealthy := func(n api.ClusterNode) bool { return n.ID == "n1" && !n.Healthy }
 			members := answer[api.Cluster](t, nodes[1], "/v1/cluster").Nodes
@@ -82,14 +81,14 @@ func TestReleasedFailedLaunchesStillCount(t *testing.T) {
 	withReleasedCluster(t, "failed-launches", func(t *testing.T, d releasedData) {
 		for _, n := range append(d.open(), d.restore(d.file("backup-with-files.snap"))) {
 			d.checkLasting(n)
-			for name, failures := range map[string]int{"waiting": 1, "given-up": failedlaunch.MaxRelaunches} {
+			for name, failures := range map[string]int{"waiting": 1, "given-up": agenthealth.MaxRelaunches} {
 				id := d.driverOf(name)
 				want := d.shown("drivers").(object)[name].(object)
 				delete(want, "waiting") // only a leader with offers knows that
 				delete(want, "waitSeconds")
 				d.compare(name, want, answer[object](t, n, "/v1/drivers/"+id))
 				driver, _ := n.State().View().Driver(id)
-				assert.Equal(t, "the failed launches after which "+name+" was queued again", len(failedlaunch.Series(driver)), failures)
+				assert.Equal(t, "the failed launches after which "+name+" was queued again", len(agenthealth.FailedLaunches(driver)), failures)
 			}
 		}
 	})
@@ -99,7 +98,7 @@ func TestReleasedFailedLaunchesStillCount(t *testing.T) {
 func withReleasedCluster(t *testing.T, folder string, test func(*testing.T, releasedData)) {
 	t.Parallel()
 	releases := released.With(t, folder)
-	for _, r := range slow.Sample(releases[len(releases)-1:], releases) {
+	for _, r := range testutil.Sample(releases[len(releases)-1:], releases) {
 		t.Run(r.Commit, func(t *testing.T) {
 			test(t, unpackCluster(t, r, folder))
 		})
@@ -117,7 +116,7 @@ var folderSettings = map[string]map[string]string{
 
 // unpackCluster returns a copy of one of a release's folders.
 func unpackCluster(t *testing.T, r released.Release, folder string) releasedData {
-	d := releasedData{Release: r, t: t, dir: released.Folder(t, r.Commit, folder), master: port.Addr(t)}
+	d := releasedData{Release: r, t: t, dir: released.Folder(t, r.Commit, folder), master: netutil.ReserveAddr(t)}
 	var about struct{ Stopped time.Time }
 	d.recorded("about.json", &about)
 	d.Stopped = about.Stopped
@@ -169,7 +168,7 @@ func (d releasedData) runBundle(n *node.Node) {
 	localmesos.ForTest(d.t, localmesos.Options{Addr: d.master})
 	d.post(n, "/v1/quotas", `{"queue":"urgent","paused":false}`)
 	var bundle api.Summary
-	wait.Until(d.t, "the driver with the bundle to end", func() bool {
+	testutil.WaitUntil(d.t, "the driver with the bundle to end", func() bool {
 		all := answer[api.DriverList](d.t, n, "/v1/drivers").Drivers
 		bundle = all[slices.IndexFunc(all, func(s api.Summary) bool { return s.Name == "bundle" })]
 		return bundle.FinishedAt != nil
@@ -182,7 +181,7 @@ func (d releasedData) runBundle(n *node.Node) {
 // post makes a change as the operator, once there is a leader.
 func (d releasedData) post(n *node.Node, path, body string) {
 	d.t.Helper()
-	wait.Until(d.t, "an answer to "+path, func() bool {
+	testutil.WaitUntil(d.t, "an answer to "+path, func() bool {
 		status, reply := do(d.t, http.MethodPost, asOperator(n, path), body)
 		if status != http.StatusOK && status < http.StatusInternalServerError {
 			d.t.Fatalf("%s: got %d %s, want 200", path, status, reply)

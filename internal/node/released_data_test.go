@@ -14,12 +14,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -30,7 +30,7 @@ func TestReleasedDataOpens(t *testing.T) {
 	for _, r := range released.All {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
-			data := releasedData{Release: r, t: t, dir: released.Data(t, r.Commit), master: port.Addr(t)}
+			data := releasedData{Release: r, t: t, dir: released.Data(t, r.Commit), master: netutil.ReserveAddr(t)}
 			restored := data.restore(data.file("backup.snap"))
 			want := inventory(t, restored)
 			if strings.Count(want, "application ") < 2 || strings.Count(want, "driver ") < 12 {
@@ -141,14 +141,14 @@ func (d releasedData) restore(path string) *node.Node {
 	cfg.EncryptionKeyFile = d.file("encryption-keys")
 	n := start(d.t, cfg)
 	// With a framework to tear down, the node notices at once that Mesos is away. Otherwise, submissions would wait for the slow clock.
-	wait.Until(d.t, "a framework of its own", func() bool { return n.State().Framework().ID != "" })
-	wait.Until(d.t, "the backup to be restored", func() bool {
+	testutil.WaitUntil(d.t, "a framework of its own", func() bool { return n.State().Framework().ID != "" })
+	testutil.WaitUntil(d.t, "the backup to be restored", func() bool {
 		status, _ := do(d.t, http.MethodPost, asOperator(n, "/v1/cluster/restore"), string(backup))
 		return status == http.StatusOK
 	})
 	pause := n.State().View().Pause().GetId()
 	assert.Equal(d.t, "the restore has paused the cluster", pause != "", true)
-	wait.Until(d.t, "the cluster to resume", func() bool {
+	testutil.WaitUntil(d.t, "the cluster to resume", func() bool {
 		status, _ := do(d.t, http.MethodPost, asOperator(n, "/v1/cluster/resume"), `{"id":"`+pause+`"}`)
 		return status == http.StatusOK
 	})
@@ -191,7 +191,7 @@ func (d releasedData) recorded(name string, into any) bool {
 // answer waits for a linearizable response, and decodes it.
 func answer[T any](t *testing.T, n *node.Node, path string) (value T) {
 	t.Helper()
-	wait.Until(t, "an answer to "+path, func() bool {
+	testutil.WaitUntil(t, "an answer to "+path, func() bool {
 		status, body := get(t, asOperator(n, path))
 		if status >= http.StatusInternalServerError {
 			return false

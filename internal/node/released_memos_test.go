@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // checkMemos checks what a cluster has since 0.7.0: outcomes, answers and named runs. It adds drivers, so it comes last.
@@ -49,7 +49,7 @@ func (d releasedData) checkAnswer(n *node.Node) {
 	const path = "/v1/schedules/deleted"
 	var got object
 	var replayed string
-	wait.Until(d.t, "an answer to the repeated deletion", func() bool {
+	testutil.WaitUntil(d.t, "an answer to the repeated deletion", func() bool {
 		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodDelete, asOperator(n, path), nil)
 		assert.NoError(d.t, err)
 		req.Close = true

@@ -9,23 +9,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestReleasedDataSurvivesOutages(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	for _, r := range released.All {
 		for _, o := range released.Outages {
 			t.Run(r.Commit+"/"+o.Name, func(t *testing.T) {
 				t.Parallel()
-				d := releasedData{Release: r, t: t, dir: released.Data(t, r.Commit), master: port.Addr(t)}
+				d := releasedData{Release: r, t: t, dir: released.Data(t, r.Commit), master: netutil.ReserveAddr(t)}
 				d.survive(o, released.LatestSnapshot(t, d.dir, "n1", "n2", "n3")/2)
 			})
 		}
@@ -33,7 +32,7 @@ func TestReleasedDataSurvivesOutages(t *testing.T) {
 }
 
 func TestReleasedClustersSurviveOutages(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	// The tail of recovered must not reach back to the entries with which n1 and n3 have joined.
 	for folder, tail := range map[string]uint64{"recovered": 6, "retired": 10, "teams": 8, "stand-ins": 3, "failed-launches": 5} {
@@ -140,7 +139,7 @@ func recordsOf(v *fsm.View) (lines []string) {
 func wantSameStates(t *testing.T, n *node.Node) {
 	t.Helper()
 	var members []raftstore.MemberChecksum
-	wait.Until(t, "a checksum from each node", func() bool {
+	testutil.WaitUntil(t, "a checksum from each node", func() bool {
 		v, err := n.Store().Verify(t.Context())
 		members = v.Members
 		return err == nil && !slices.ContainsFunc(members, func(m raftstore.MemberChecksum) bool { return m.Checksum == "" })

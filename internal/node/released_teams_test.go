@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -121,7 +121,7 @@ func (d releasedData) requestAs(user string, n *node.Node, method, path string, 
 	assert.NoError(d.t, err)
 	url := strings.Replace(n.RESTURL(), "://", "://"+user+":"+strings.TrimSpace(string(token))+"@", 1) + path
 	var status int
-	wait.Until(d.t, "an answer to "+path, func() bool {
+	testutil.WaitUntil(d.t, "an answer to "+path, func() bool {
 		status, body = do(d.t, method, url, "")
 		return status < http.StatusInternalServerError
 	})
@@ -137,7 +137,7 @@ func (d releasedData) takeTurns(n *node.Node) {
 	d.post(n, "/v1/quotas", `{"queue":"research","paused":false}`)
 	mesos := localmesos.ForTest(d.t, localmesos.Options{Addr: d.master, Resources: "cpus:4;mem:4096", Simulated: true})
 	var launched []string
-	wait.Until(d.t, "four launches", func() bool {
+	testutil.WaitUntil(d.t, "four launches", func() bool {
 		launched = nil
 		for _, task := range mesos.Tasks() {
 			if driver, found := n.State().View().Driver(task.ID); found {

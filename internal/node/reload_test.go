@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestATokenFileThatCannotBeReloadedIsAWarning(t *testing.T) {
@@ -24,12 +24,12 @@ func TestATokenFileThatCannotBeReloadedIsAWarning(t *testing.T) {
 		return strings.Contains(body, "keeps accepting the old tokens")
 	}
 	assert.NoError(t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte("ann:short\n"), 0o600))
-	wait.Until(t, "the warning", func() bool { return shown(n.RESTURL()+"/v1/cluster") && shown(n.WebURL()+"/drivers") })
+	testutil.WaitUntil(t, "the warning", func() bool { return shown(n.RESTURL()+"/v1/cluster") && shown(n.WebURL()+"/drivers") })
 	if _, body := get(t, n.RESTURL()+"/v1/cluster"); strings.Contains(body, `"certificates"`) {
 		t.Errorf("the token file is listed as a certificate: %s", body)
 	}
 	assert.NoError(t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte("bob:"+token+"\n"), 0o600))
-	wait.Until(t, "the end of the warning", func() bool { return !shown(n.RESTURL() + "/v1/cluster") })
+	testutil.WaitUntil(t, "the end of the warning", func() bool { return !shown(n.RESTURL() + "/v1/cluster") })
 }
 
 // Otherwise, an operator would believe that the edit has revoked a token.

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -147,7 +148,7 @@ func (n *Node) ownerWarning() string {
 		return warning
 	}
 	return nodeadmin.JoinWarnings(warning, "another cluster owns the frameworks of these applications: "+
-		fsm.Clip(strings.Join(yielded, ", "), 200)+`; see "Choose between two clusters" in docs/runbooks.md`)
+		fsmpb.Clip(strings.Join(yielded, ", "), 200)+`; see "Choose between two clusters" in docs/runbooks.md`)
 }
 
 // importSettings returns the settings that 'ha-dispatcher migrate' compares with those of the old dispatcher, or nil if

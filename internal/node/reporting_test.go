@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestHealthWarnsIfMesosHidesTheFramework(t *testing.T) {
@@ -26,7 +26,7 @@ func TestHealthWarnsIfMesosHidesTheFramework(t *testing.T) {
 	cfg := single(t)
 	cfg.Master = hiding.Listener.Addr().String()
 	n := start(t, cfg)
-	wait.Until(t, "the warning", func() bool {
+	testutil.WaitUntil(t, "the warning", func() bool {
 		_, body := get(t, n.RESTURL()+"/v1/cluster")
 		return strings.Contains(body, "does not show the nodes their own framework")
 	})

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 )
 
 // To an application, a Mesos role that has used up its quota looks the same as a cluster of full agents: no suitable
@@ -30,7 +30,7 @@ type appExplainer struct {
 
 	// mu guards the fields below. It is held while the master is asked, so that concurrent explanations share one
 	// request.
-	mu        longlock.Mutex
+	mu        syncutil.Mutex
 	cached    *planner.MasterResponse
 	fetchedAt time.Time
 }
@@ -98,7 +98,7 @@ func (e *appExplainer) quotas() *planner.MasterResponse {
 
 // fetchQuotas asks the master for its roles, and for its agents if they matter. It ignores errors, because an
 // explanation is still true without the quotas.
-func fetchQuotas(ctx context.Context, master *operator.Client) *planner.MasterResponse {
+func fetchQuotas(ctx context.Context, master *mesosapi.Client) *planner.MasterResponse {
 	var resp planner.MasterResponse
 	resp.Roles, _ = master.Roles(ctx)
 	// Only the agents show whether a role can use its reservations.
@@ -110,7 +110,7 @@ func fetchQuotas(ctx context.Context, master *operator.Client) *planner.MasterRe
 
 // isChargedForUnusedRoom reports whether a role's quota counts more of a resource than is allocated to the role, as it
 // does for unused reservations.
-func isChargedForUnusedRoom(r operator.Role) bool {
+func isChargedForUnusedRoom(r mesosapi.Role) bool {
 	for name := range r.Limit {
 		if r.Consumed[name] > r.Allocated[name] {
 			return true

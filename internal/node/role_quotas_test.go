@@ -5,11 +5,11 @@ import (
 	"io"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 func TestRealMesosReservationsExplainAQuotaUnlessTheRoleCanUseThem(t *testing.T) {
@@ -20,7 +20,7 @@ func TestRealMesosReservationsExplainAQuotaUnlessTheRoleCanUseThem(t *testing.T)
 	} {
 		t.Run("reserved for "+role, func(t *testing.T) {
 			m := realmesos.Require(t, realmesos.Options{Resources: "cpus:8;mem:4096;cpus(" + role + "):3"})
-			master := &operator.Client{Master: m.URL}
+			master := &mesosapi.Client{Master: m.URL}
 			if err := master.Call(t.Context(), m.URL()+"/api/v1", []byte(quota), new(any)); err != nil && !errors.Is(err, io.EOF) {
 				t.Fatal(err)
 			}
@@ -34,11 +34,11 @@ func TestRealMesosReservationsExplainAQuotaUnlessTheRoleCanUseThem(t *testing.T)
 func TestAQuotaExplainsAWaitOnlyIfItHasNoRoomForAnExecutor(t *testing.T) {
 	type amounts = map[string]float64
 	master := &planner.MasterResponse{
-		Roles: []operator.Role{
+		Roles: []mesosapi.Role{
 			{Name: "web", Limit: amounts{"cpus": 0}},
 			{Name: "eng", Limit: amounts{"cpus": 4, "gpus": 0, "mem": 1024}, Allocated: amounts{"cpus": 1, "gpus": 1, "mem": 512}},
 		},
-		Agents: []operator.Agent{{State: operator.Active, Resources: []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 2}}}},
+		Agents: []mesosapi.Agent{{State: mesosapi.Active, Resources: []mesosapi.Resource{{Name: "cpus", Role: "eng/a", Total: 2}}}},
 	}
 	for size, want := range map[room.Size]string{
 		room.Of(1, 512, 0): "",

@@ -21,8 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -98,10 +97,10 @@ func TestTheRegistrationIsLogged(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	cfg := single(t)
 	cfg.Master = m.Addr()
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	n := start(t, cfg)
-	wait.Until(t, "the registration", func() bool {
+	testutil.WaitUntil(t, "the registration", func() bool {
 		id := n.State().Framework().ID
 		return id != "" && strings.Contains(log.String(), `msg="subscribed to mesos"`) && strings.Contains(log.String(), "framework="+id)
 	})
@@ -109,11 +108,11 @@ func TestTheRegistrationIsLogged(t *testing.T) {
 
 func TestAnOutageOfMesosIsLoggedOnce(t *testing.T) {
 	cfg := single(t)
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	start(t, cfg)
 	for _, msg := range []string{`msg="not subscribed to Mesos, retrying"`, `msg="no node can reach mesos; this one remains the leader"`} {
-		wait.Until(t, "a second attempt", func() bool { return log.Contains("level=DEBUG " + msg) })
+		testutil.WaitUntil(t, "a second attempt", func() bool { return log.Contains("level=DEBUG " + msg) })
 		if n := strings.Count(log.String(), "level=WARN "+msg); n != 1 {
 			t.Errorf("got %d warnings with %s, want 1", n, msg)
 		}
@@ -172,7 +171,7 @@ func TestPropertiesWithoutEffectAreLogged(t *testing.T) {
 		"spark.mesos.driver.labels": "a:b", "spark.mesos.maxDrivers": "5", "spark.other": "1",
 		"spark.mesos.executor.home": "/opt/spark", "spark.mesos.dispatcher.driver.maxRunTime": "2h",
 	})
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	cfg.Logger = slog.New(slog.NewJSONHandler(&log, nil))
 	n, err := node.Start(t.Context(), cfg)
 	assert.NoError(t, err)
@@ -307,7 +306,7 @@ func TestPoisonSubmissionsDoNotBlockOthers(t *testing.T) {
 	cfg := single(t)
 	cfg.Master = m.Addr()
 	n := start(t, cfg)
-	wait.Until(t, "ready", func() bool {
+	testutil.WaitUntil(t, "ready", func() bool {
 		status, _ := get(t, n.WebURL()+"/readyz")
 		return status == http.StatusOK
 	})
@@ -362,7 +361,7 @@ func TestPoisonSubmissionsDoNotBlockOthers(t *testing.T) {
 	}
 	for _, id := range ids {
 		var state string
-		wait.Until(t, id+" to finish", func() bool {
+		testutil.WaitUntil(t, id+" to finish", func() bool {
 			_, body := get(t, n.RESTURL()+"/v1/submissions/status/"+id)
 			var answer api.SubmissionResponse
 			assert.NoError(t, json.Unmarshal([]byte(body), &answer))

@@ -10,10 +10,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/tlsfiles"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // This file sets up the node's HTTP servers, with their ports and certificates, and reports their URLs.
@@ -62,13 +60,6 @@ func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
 	return ln, nil
 }
 
-// loadCertificates loads the TLS files that cfg names.
-func loadCertificates(cfg Config, store *raftstore.Store) (*tlsfiles.Set, error) {
-	return tlsfiles.Load(tlsfiles.Config{
-		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
-	})
-}
-
 // openServers creates the HTTP servers, which run starts later. webTLS is nil if the web UI uses plain HTTP.
 func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, webTLS *tls.Config) (err error) {
 	restCfg.SparkPlugin = sparkplugin.Jar // even without Backends: drivers launched by any leader download it
@@ -79,8 +70,8 @@ func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, web
 	restCfg.KillGracePeriod = conf.KillGracePeriod
 	restCfg.HistoryServerURL = sparkconf.HistoryServerURL.Get(n.cfg.Spark)
 	restCfg.FileModified = n.sandboxes.Modified
-	if n.tlsFiles.REST != nil && restCfg.GetCertificate == nil {
-		restCfg.GetCertificate = n.tlsFiles.REST.GetCertificate
+	if n.tlsFiles.rest != nil {
+		restCfg.GetCertificate = n.tlsFiles.rest.GetCertificate
 	}
 	if n.rest, err = rest.New(restCfg, served, n.cfg.Logger, n.cfg.Registry); err != nil {
 		return err
@@ -91,8 +82,8 @@ func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, web
 	}
 	n.web = n.rest.Port(n.webHandler(pages))
 	n.web.TLSConfig = webTLS.Clone()
-	if n.tlsFiles.Web != nil {
-		n.web.TLSConfig.GetCertificate = n.tlsFiles.Web.GetCertificate
+	if n.tlsFiles.web != nil {
+		n.web.TLSConfig.GetCertificate = n.tlsFiles.web.GetCertificate
 	}
 	n.pprof = n.rest.Port(n.pprofHandler())
 	return nil

@@ -15,11 +15,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -28,7 +28,7 @@ import (
 func single(t *testing.T) node.Config {
 	return node.Config{
 		ID: "n1", DataDir: filepath.Join(t.TempDir(), "n1"), RaftAddr: "n1", Peers: []node.Peer{{ID: "n1", Raft: "n1"}},
-		Transport: &raftstore.MemNetwork{}, RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: port.Addr(t),
+		Transport: &raftstore.MemNetwork{}, RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: netutil.ReserveAddr(t),
 		Spark: sparkconf.New(nil), Env: env(nil),
 		Logger: slog.New(slog.DiscardHandler), Version: "test",
 	}
@@ -88,7 +88,7 @@ func TestWithoutMesosANodeIsHealthyButNotReady(t *testing.T) {
 	cfg := single(t)
 	n := start(t, cfg)
 	var body string
-	wait.Until(t, "readyz to tell why", func() bool {
+	testutil.WaitUntil(t, "readyz to tell why", func() bool {
 		var status int
 		status, body = get(t, n.WebURL()+"/readyz")
 		if status != http.StatusServiceUnavailable {
@@ -102,7 +102,7 @@ func TestWithoutMesosANodeIsHealthyButNotReady(t *testing.T) {
 	if status, body := get(t, n.WebURL()+"/healthz"); status != http.StatusOK {
 		t.Errorf("healthz: got %d %s, want 200", status, body)
 	}
-	wait.Until(t, "readiness apart from Mesos", func() bool {
+	testutil.WaitUntil(t, "readiness apart from Mesos", func() bool {
 		var status int
 		status, body = get(t, n.WebURL()+"/readyz?exclude=mesos")
 		return status == http.StatusOK
@@ -144,9 +144,9 @@ func TestAllPortsHaveTheLimitsOfTheRESTPort(t *testing.T) {
 func TestANodeBecomesReadyWhenMesosStarts(t *testing.T) {
 	cfg := single(t)
 	n := start(t, cfg)
-	wait.Until(t, "the first failure", func() bool { return n.LeaderStatus().Err != nil })
+	testutil.WaitUntil(t, "the first failure", func() bool { return n.LeaderStatus().Err != nil })
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
-	wait.Until(t, "ready", func() bool {
+	testutil.WaitUntil(t, "ready", func() bool {
 		status, _ := get(t, n.WebURL()+"/readyz")
 		return status == http.StatusOK
 	})
@@ -219,7 +219,7 @@ func TestWithoutALeaderReadyzSaysWhatItWaitsFor(t *testing.T) {
 	cfg := single(t)
 	cfg.Peers = append(cfg.Peers, node.Peer{ID: "n2", Raft: "n2"})
 	n := start(t, cfg)
-	wait.Until(t, "what it waits for", func() bool {
+	testutil.WaitUntil(t, "what it waits for", func() bool {
 		status, body := get(t, n.WebURL()+"/readyz")
 		return status == http.StatusServiceUnavailable && strings.Contains(body, "n2 does not answer")
 	})

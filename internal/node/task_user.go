@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
@@ -53,7 +53,8 @@ func (c *Config) checkJobsUser() error {
 			"set the property %s to a user that exists on all agents; or, if you trust every user as an operator, set %s=true",
 			c.User, other.Name, own.Name)
 	}
-	return setting.Blame(err, own.Name, other.Name, "auth-tokens", "rest-client-ca", "allow-unauthenticated", "properties-file", "conf")
+	return console.BlameSettings(err, own.Name, other.Name, "auth-tokens", "rest-client-ca", "allow-unauthenticated", "properties-file",
+		"conf")
 }
 
 // isUserName reports whether name can be the name of one Unix user.
@@ -126,18 +127,18 @@ func (n *Node) readFrameworkUser(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	m := frameworklist.Master{URL: master, Call: func(ctx context.Context, master, path string, body []byte, into any) error {
+	m := mesosapi.Master{URL: master, Call: func(ctx context.Context, master, path string, body []byte, into any) error {
 		err := n.master().Call(ctx, master+path, body, into)
 		// Any error other than a network error means that the master has responded, but does not show the framework.
 		if err != nil && !errors.As(err, new(net.Error)) {
-			return frameworklist.ErrHidden
+			return mesosapi.ErrFrameworkHidden
 		}
 		return err
 	}}
-	f, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
+	f, err := mesosapi.FindFramework(ctx, id, m.FromList, m.FromDetails)
 	n.frameworkHidden.Store(err == nil && f.ID == "")
 	if f.ID == "" {
-		return cmp.Or(err, frameworklist.ErrHidden)
+		return cmp.Or(err, mesosapi.ErrFrameworkHidden)
 	}
 	n.frameworkUser.Store(&f.User)
 	return nil

@@ -16,8 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -100,7 +99,7 @@ func TestTLSToMesosFollowsTheLibprocessVariables(t *testing.T) {
 }
 
 func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	dir, later, roots := t.TempDir(), time.Now().Add(time.Hour), x509.NewCertPool()
 	file, link, caFile := filepath.Join(dir, "node.pem"), filepath.Join(dir, "link.pem"), filepath.Join(dir, "ca.pem")
@@ -139,7 +138,7 @@ func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
 	}
 	wantRefusal := func(why string) {
 		t.Helper()
-		wait.Until(t, why, func() bool {
+		testutil.WaitUntil(t, why, func() bool {
 			err := n.Store().CertificatesError()
 			return err != nil && strings.Contains(err.Error(), why)
 		})
@@ -155,7 +154,7 @@ func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
 	install(other, "n1", "h1", later)
 	wantRefusal("not signed by")
 	assert.NoError(t, os.WriteFile(caFile, slices.Concat(ours.PEM(), other.PEM()), 0o600))
-	wait.Until(t, "the renewal", func() bool { return n.Store().CertificatesError() == nil })
+	testutil.WaitUntil(t, "the renewal", func() bool { return n.Store().CertificatesError() == nil })
 	checkPorts("with both CAs", false)
 }
 
@@ -198,7 +197,7 @@ func TestTheRESTPortTakesARenewalThatWorks(t *testing.T) {
 			n := start(t, cfg)
 			write(c.restFile, c.next)
 			roots.AppendCertsFromPEM(c.nextCA)
-			wait.Until(t, "the new certificate", func() bool {
+			testutil.WaitUntil(t, "the new certificate", func() bool {
 				conn, err := tls.Dial("tcp", strings.Replace(n.RESTURL(), "https://h1", "127.0.0.1", 1), &tls.Config{RootCAs: roots})
 				if err == nil {
 					conn.Close()

@@ -100,7 +100,7 @@ func (n *Node) recordTokenUse(ctx context.Context) {
 
 // markTokens proposes to mark the tokens as in use, and reports whether that succeeded.
 func (n *Node) markTokens(ctx context.Context, hashes [][]byte) bool {
-	r, err := propose.WithRetry(ctx, n.store, fsm.NumberMarkTokens, propose.Stamp(time.Now(), "", ""), &fsmpb.MarkTokens{Hashes: hashes})
+	r, err := propose.WithRetry(ctx, n.store, fsmpb.NumberMarkTokens, propose.Stamp(time.Now(), "", ""), &fsmpb.MarkTokens{Hashes: hashes})
 	return err == nil && fsm.ResultError(r) == nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -48,15 +48,15 @@ func TestTheWarningAboutATokenOutlivesTheNodeThatServedIt(t *testing.T) {
 		nodes = append(nodes, start(t, cfg))
 	}
 	served, other := nodes[0], nodes[1]
-	wait.Until(t, "the command set", func() bool { return served.Store().MinVersion() == fsm.CommandVersion })
+	testutil.WaitUntil(t, "the command set", func() bool { return served.Store().MinVersion() == fsm.CommandVersion })
 	const day = 24 * time.Hour
 	for name, left := range map[string]time.Duration{"nightly": day, "unused": day, "lasting": 40 * day} {
 		hash := sha256.Sum256([]byte(api.TokenPrefix + name))
-		_, err := propose.WithRetry(t.Context(), served.Store(), fsm.NumberCreateToken, propose.Stamp(time.Now().Add(-365*day), "", ""),
+		_, err := propose.WithRetry(t.Context(), served.Store(), fsmpb.NumberCreateToken, propose.Stamp(time.Now().Add(-365*day), "", ""),
 			&fsmpb.CreateToken{Token: &fsm.Token{Name: name, Role: "read", Hash: hash[:]}, ValidMs: left.Milliseconds()})
 		assert.NoError(t, err)
 	}
-	wait.Until(t, "the warning on another node", func() bool {
+	testutil.WaitUntil(t, "the warning on another node", func() bool {
 		clusterSeenWith(t, served, api.TokenPrefix+"lasting")
 		clusterSeenWith(t, served, api.TokenPrefix+"nightly")
 		return strings.Contains(clusterSeenWith(t, other, token), "nightly")
@@ -71,10 +71,11 @@ func TestTheWarningAboutATokenOutlivesTheNodeThatServedIt(t *testing.T) {
 			t.Errorf("%s: want %q without the token's name, got %s", url, want, body)
 		}
 	}
-	wait.Until(t, "the revocation", func() bool {
+	testutil.WaitUntil(t, "the revocation", func() bool {
 		return other.Service().RevokeToken(t.Context(), "nightly", dispatcher.Request{Key: "k"}) == nil
 	})
-	wait.Until(t, "the end of the warning", func() bool { return !strings.Contains(clusterSeenWith(t, other, token), "expiringTokens") })
+	testutil.WaitUntil(t, "the end of the warning",
+		func() bool { return !strings.Contains(clusterSeenWith(t, other, token), "expiringTokens") })
 }
 
 func TestExpiringTokensAreListedInTheOrderOfTheirEnds(t *testing.T) {
@@ -82,7 +83,7 @@ func TestExpiringTokensAreListedInTheOrderOfTheirEnds(t *testing.T) {
 		n := startGuarded(t, func(*node.Config) {})
 		for name, left := range map[string]time.Duration{"a": 2 * time.Hour, "b": 5 * time.Second, "c": time.Hour} {
 			hash := sha256.Sum256([]byte(api.TokenPrefix + name))
-			_, err := propose.WithRetry(t.Context(), n.Store(), fsm.NumberCreateToken, propose.Stamp(time.Now().Add(-1000*time.Hour), "", ""),
+			_, err := propose.WithRetry(t.Context(), n.Store(), fsmpb.NumberCreateToken, propose.Stamp(time.Now().Add(-1000*time.Hour), "", ""),
 				&fsmpb.CreateToken{Token: &fsm.Token{Name: name, Role: "read", Hash: hash[:]}, ValidMs: left.Milliseconds()})
 			assert.NoError(t, err)
 			assert.Equal(t, "status", n.status("GET", n.RESTURL()+"/v1/files", api.TokenPrefix+name, ""), 200)

@@ -43,7 +43,7 @@ func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 // Uploads returns the store of uploaded files.
 func (n *Node) Uploads() *upload.Store { return n.uploads }
 
-// withExecutorFiles wraps a host.Config.Tune, which may be nil, so that a driver's executors start with its uploaded
+// withExecutorFiles wraps an apphost.Config.Tune, which may be nil, so that a driver's executors start with its uploaded
 // --files.
 func (n *Node) withExecutorFiles(tune func(*backend.Config)) func(*backend.Config) {
 	return func(cfg *backend.Config) {

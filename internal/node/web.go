@@ -21,7 +21,7 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 		fmt.Fprintln(w, "ok")
 	})
 	mux.HandleFunc("GET /readyz", n.serveReady)
-	mux.Handle("GET /metrics", n.rest.GuardMetrics(n.cfg.metrics.Handler()))
+	mux.Handle("GET /metrics", n.rest.GuardMetrics(n.cfg.metrics.handler()))
 	mux.Handle("GET /v1/drivers/{id}/logs", n.rest) // the UI shows logs, and browsers need the same origin
 	mux.Handle("GET /v1/apps/{id}/executors/{executor}/logs", n.rest)
 	mux.Handle("GET /text/v1/drivers/{id}/logs", http.StripPrefix("/text", n.rest.OutputAsText()))
@@ -76,7 +76,6 @@ func (n *Node) newPages(conf *launch.DispatcherConf) (*ui.Pages, error) {
 	cfg.SparkURL = n.SparkURL()
 	cfg.Actions = n.cfg.webActionsAllowed()
 	cfg.Agents = n.listAgents
-	cfg.AppAndQueueActions = true
 	cfg.Queues = conf.Queues
 	cfg.KillGracePeriod = conf.KillGracePeriod
 	if n.host != nil {

@@ -20,21 +20,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // stands enters the master at addr into the election; the returned function
 // withdraws it.
-func stands(t *testing.T, server *zkfixture.Server, addr string) (resign func()) {
+func stands(t *testing.T, server *fixture.ZooKeeper, addr string) (resign func()) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := zkconn.Dial(context.Background(), zkconn.Config{Servers: []string{server.Addr()}})
+	c, err := zookeeper.Dial(context.Background(), zookeeper.Config{Servers: []string{server.Addr()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func stands(t *testing.T, server *zkfixture.Server, addr string) (resign func())
 }
 
 // restrict lets only this user read the election.
-func restrict(t *testing.T, server *zkfixture.Server, user, password string) {
+func restrict(t *testing.T, server *fixture.ZooKeeper, user, password string) {
 	t.Helper()
 	c, _, err := zk.Connect([]string{server.Addr()}, 10*time.Second, zk.WithLogInfo(false))
 	assert.NoError(t, err)
@@ -63,7 +63,7 @@ func TestNodeFollowsTheElectionInARealZooKeeper(t *testing.T) {
 }
 
 func testElection(t *testing.T, private bool) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	mesos := localmesos.ForTest(t, localmesos.Options{Standbys: []string{"127.0.0.1:0"}, UpdateRetry: 100 * time.Millisecond})
 	resign := stands(t, server, mesos.Addrs()[0])
 	defer stands(t, server, mesos.Addrs()[1])()
@@ -108,7 +108,7 @@ func testElection(t *testing.T, private bool) {
 			return n.LeaderStatus().Subscribed && fw.State == fsm.FrameworkSubscribed && strings.HasSuffix(fw.Master, addr)
 		}
 	}
-	wait.Until(t, "subscribed to the leading master", subscribedAt(mesos.Addrs()[0]))
+	testutil.WaitUntil(t, "subscribed to the leading master", subscribedAt(mesos.Addrs()[0]))
 	run := func() {
 		t.Helper()
 		r, err := n.Service().Submit(t.Context(), launch.Submission{
@@ -117,20 +117,20 @@ func testElection(t *testing.T, private bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wait.Until(t, "the driver runs", func() bool {
+		testutil.WaitUntil(t, "the driver runs", func() bool {
 			d, _ := n.State().Driver(r.DriverID)
 			return d.State == fsm.DriverRunning
 		})
 	}
 	run()
-	wait.Until(t, "spark-submit was called", func() bool {
+	testutil.WaitUntil(t, "spark-submit was called", func() bool {
 		text, _ := os.ReadFile(seen)
 		return strings.Contains(string(text), "--master mesos://"+driversMaster+" ")
 	})
 
 	// The first master loses the election, and for a moment there is no leader.
 	mesos.StopMaster()
-	wait.Until(t, "the node reports that it is not subscribed, without the password", func() bool {
+	testutil.WaitUntil(t, "the node reports that it is not subscribed, without the password", func() bool {
 		_, checks := n.Ready(t.Context())
 		text := fmt.Sprint(checks)
 		if strings.Contains(text, password) {
@@ -142,7 +142,7 @@ func testElection(t *testing.T, private bool) {
 	if err := mesos.FailoverTo(t.Context(), mesos.Addrs()[1]); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "subscribed to the next master", subscribedAt(mesos.Addrs()[1]))
+	testutil.WaitUntil(t, "subscribed to the next master", subscribedAt(mesos.Addrs()[1]))
 	run()
 	if c := n.State().Counts(); c.Active != 2 {
 		t.Errorf("%+v; two drivers should run", c)

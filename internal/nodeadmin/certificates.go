@@ -18,7 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // This file issues the nodes' certificates from a CA that is kept in a directory, and decides when a certificate is due

@@ -56,8 +56,8 @@ func (v View) Role(m Member) string {
 	return "follower"
 }
 
-// Trouble returns all known problems of a member as one text, or "" if it has none. It includes CannotLead, unless
-// Problem already does. Only the text shows that: servers repeat CannotLead in Problem, for scripts that read only that.
+// Trouble returns all known problems of a member as one text, or "" if it has none. It adds CannotLead to Problem,
+// unless the server has already done so for the scripts that read only Problem.
 func (m Member) Trouble() string {
 	if strings.Contains(m.Problem, m.CannotLead) {
 		return m.Problem

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -51,7 +51,7 @@ func CheckVote(ctx context.Context, node *raftstore.Store) error {
 // CheckAddress returns an error for an address on which a node can listen, but which other nodes cannot connect to,
 // such as 0.0.0.0 or port 0.
 func CheckAddress(addr string) error {
-	if host, port, err := net.SplitHostPort(addr); err == nil && (host == "" || port == "0" || address.IsUnspecified(host)) {
+	if host, port, err := net.SplitHostPort(addr); err == nil && (host == "" || port == "0" || netutil.IsUnspecified(host)) {
 		return fmt.Errorf("nodes on other hosts cannot connect to %s; give the node's own host and Raft port", addr)
 	}
 	return nil
@@ -60,7 +60,7 @@ func CheckAddress(addr string) error {
 // checkJoiner returns a usage error unless r names a node that the members can connect to. An address such as 0.0.0.0:7177
 // works while all members share a host, so it is accepted in a cluster that already has one.
 func checkJoiner(r Request, members []raftstore.Member) error {
-	if r.ID == "" || !address.HasPort(r.Address) {
+	if r.ID == "" || !netutil.HasPort(r.Address) {
 		return console.Usagef("a member needs an id, and the host:port at which the others reach its Raft port")
 	}
 	sharesHost := slices.ContainsFunc(members, func(m raftstore.Member) bool { return CheckAddress(m.Addr) != nil })

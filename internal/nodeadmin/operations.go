@@ -38,6 +38,8 @@ type Request struct {
 	NonVoter bool `json:"nonVoter,omitempty"`
 	// Messages are the IDs of the messages that a service should drop.
 	Messages []string `json:"messages,omitempty"`
+	// MixedBuilds switches a kind of a service on although its members run different builds.
+	MixedBuilds bool `json:"mixedBuilds,omitempty"`
 	// KeepVote is for a node that asks to join by itself, because it has no data.
 	KeepVote bool `json:"-"`
 	// Force removes a member although uploaded files are lost with it, and WithFiles includes those in a backup.

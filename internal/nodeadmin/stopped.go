@@ -10,9 +10,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -112,7 +112,7 @@ func (n Stopped) Recover(peers []raftstore.Peer, yes bool) error {
 			fmt.Fprintf(n.Notes, "warning: %s was removed from its cluster, which may still be running; if so, don't start it\n", info.NodeID)
 		}
 		err := raftstore.RecoverPeers(n.DataDir, n.KeyFile, m, peers)
-		if _, drill := m.(commandset.Drill); drill || err != nil {
+		if err != nil || statemachine.TraitsOf(m).StartDrill != nil {
 			return err
 		}
 		fmt.Fprintln(n.Notes, "warning: no other node may start with its old data, or the old cluster can come back. "+

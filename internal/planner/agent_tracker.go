@@ -9,7 +9,6 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -239,9 +238,9 @@ func (t *AgentTracker) Snapshot() *AgentSnapshot {
 		t.inventory = sync.OnceValue(func() *Inventory { return newInventory(agents, drivers) })
 	}
 	if t.freeIndex == nil {
-		indexOf := func(free func(*Agent) room.Size) func() *index.Amounts {
-			return sync.OnceValue(func() *index.Amounts {
-				return index.NewAmounts(len(agents), func(i int) room.Size { return free(agents[i]) })
+		indexOf := func(free func(*Agent) room.Size) func() *AmountIndex {
+			return sync.OnceValue(func() *AmountIndex {
+				return NewAmountIndex(len(agents), func(i int) room.Size { return free(agents[i]) })
 			})
 		}
 		t.freeIndex = &FreeRoomIndex{

@@ -6,9 +6,9 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 func offerOf(agent string, n int64) mesos.Offer {
@@ -18,7 +18,7 @@ func offerOf(agent string, n int64) mesos.Offer {
 }
 
 func inZone(zone string) []mesos.Attribute {
-	return []mesos.Attribute{operator.Attribute("zone", zone)}
+	return []mesos.Attribute{mesosapi.Attribute("zone", zone)}
 }
 
 func needsZone(zone string) mesosutil.Constraints {

@@ -3,7 +3,6 @@ package planner
 import (
 	"iter"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -20,7 +19,7 @@ type infeasibleKey struct {
 
 // candidateAgents visits the agents of a set that may have room for a launch once work has ended. best is read while
 // the iteration goes on, so that it can stop as soon as no better agent can follow.
-func (s *search) candidateAgents(l *launch, among index.Set, isFirst bool, best *candidate) iter.Seq[*ledger] {
+func (s *search) candidateAgents(l *launch, among AgentSet, isFirst bool, best *candidate) iter.Seq[*ledger] {
 	if s.level >= reclaimRecent {
 		return s.agentsWithRecentWork(l, among, isFirst)
 	}
@@ -92,15 +91,15 @@ type boundKey struct {
 // roomBound has the room that the latest search could expect on each agent. A job that has not waited longer than that
 // search's job cannot expect more, because maxRecentAge never shrinks with the wait, and claims only take room away.
 type roomBound struct {
-	maxRoom  *index.Amounts // unlimited for the agents that no search has looked at
-	sinceMs  []int64        // by agent, since when that search's job has waited
-	latestMs int64          // no element of sinceMs is later
+	maxRoom  *AmountIndex // unlimited for the agents that no search has looked at
+	sinceMs  []int64      // by agent, since when that search's job has waited
+	latestMs int64        // no element of sinceMs is later
 }
 
 // newRoomBound returns a bound for this many agents that rules out none of them.
 func newRoomBound(agents int) *roomBound {
 	unknown := room.Size{MilliCores: room.Unlimited, MemMiB: room.Unlimited, GPUs: room.Unlimited}
-	return &roomBound{maxRoom: index.NewAmounts(agents, func(int) room.Size { return unknown }), sinceMs: make([]int64, agents)}
+	return &roomBound{maxRoom: NewAmountIndex(agents, func(int) room.Size { return unknown }), sinceMs: make([]int64, agents)}
 }
 
 // record stores what a job that has waited since sinceMs could expect on the agent at a position.
@@ -111,7 +110,7 @@ func (b *roomBound) record(agent int, expected room.Size, sinceMs int64) {
 }
 
 // filter returns the agents of a set on which a job that has waited since sinceMs may find room of this size.
-func (b *roomBound) filter(among index.Set, size room.Size, sinceMs int64) index.Set {
+func (b *roomBound) filter(among AgentSet, size room.Size, sinceMs int64) AgentSet {
 	agents := b.maxRoom.AtLeast(among, size)
 	if sinceMs >= b.latestMs {
 		return agents
@@ -127,7 +126,7 @@ func (b *roomBound) filter(among index.Set, size room.Size, sinceMs int64) index
 
 // agentsWithRecentWork is candidateAgents for the levels at which a job waits for work to end by itself. It visits
 // nothing once searchBudget is used up.
-func (s *search) agentsWithRecentWork(l *launch, among index.Set, isFirst bool) iter.Seq[*ledger] {
+func (s *search) agentsWithRecentWork(l *launch, among AgentSet, isFirst bool) iter.Seq[*ledger] {
 	return func(yield func(*ledger) bool) {
 		if s.scan.cost > searchBudget {
 			return

@@ -68,7 +68,7 @@ func (p *planning) claimContested(j *job, exceeded *limit, needs fsm.Usage) bool
 	return true
 }
 
-// awaitedRoom returns limit.awaited for each account that has no room for that.
+// awaitedRoom returns limit.awaited for each contested account whose limit has no room for that amount.
 func (p *planning) awaitedRoom() map[fsm.Account]room.Size {
 	awaited := make(map[fsm.Account]room.Size)
 	for account, l := range p.accountLimits {

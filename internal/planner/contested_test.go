@@ -12,7 +12,7 @@ import (
 // atItsLimit returns a world in which a driver waits for the four cores of "ending", and a notebook wants this many executors.
 func atItsLimit(t *testing.T, executors int64) *world {
 	w := newWorld(t, 16)
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 8}})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 8}})
 	w.ask("notebook", "etl", 1, executors, 4)
 	w.now = w.now.Add(time.Second)
 	w.queueDriver("queued", "etl", 4)
@@ -21,7 +21,7 @@ func atItsLimit(t *testing.T, executors int64) *world {
 	return w
 }
 
-func (w *world) stopApp(id string) { w.do(fsm.NumberStopApp, &fsmpb.StopApp{AppId: id}) }
+func (w *world) stopApp(id string) { w.do(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id}) }
 
 func (w *world) mayGrow(p *Plan, id string) bool {
 	a, _ := w.state.App(id)
@@ -50,9 +50,9 @@ func TestADriverClaimsTerminatingRoomAtOnceOnlyUnderAContestedLimit(t *testing.T
 
 func TestALimitOnMemoryAloneIsContestedToo(t *testing.T) {
 	w := atItsLimit(t, 2)
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalMemMib: cores(8).MemMiB}})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalMemMib: cores(8).MemMiB}})
 	w.stopApp("ending")
-	w.report("ending", 0, fsm.TaskKilled)
+	w.report("ending", 0, fsmpb.TaskKilled)
 	assert.Equal(t, "the notebook may grow while the driver awaits its offer", w.mayGrow(w.replan(nil, 0), "notebook"), false)
 }
 
@@ -60,7 +60,7 @@ func TestRoomThatIsFreedAfterAPlanWaitsForTheNextOne(t *testing.T) {
 	w := atItsLimit(t, 2)
 	p := w.replan(nil, 0)
 	w.stopApp("ending")
-	w.report("ending", 0, fsm.TaskKilled)
+	w.report("ending", 0, fsmpb.TaskKilled)
 	assert.Equal(t, "the notebook may grow under the old plan", w.mayGrow(p, "notebook"), false)
 	p = w.replan(p, 0)
 	assert.Equal(t, "the notebook may grow while the driver awaits its offer", w.mayGrow(p, "notebook"), false)
@@ -72,7 +72,7 @@ func TestRoomThatIsFreedAfterAPlanWaitsForTheNextOne(t *testing.T) {
 func TestADriverThatFitsNoAgentLeavesAContestedLimitToOthers(t *testing.T) {
 	w := atItsLimit(t, 2)
 	w.stopApp("ending")
-	w.report("ending", 0, fsm.TaskKilled)
+	w.report("ending", 0, fsmpb.TaskKilled)
 	w.others["0"] = 9
 	assert.Equal(t, "the claims", claimedBy(w.replan(nil, 0)), "")
 }

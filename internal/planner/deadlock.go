@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // This file tells whether waiting jobs could ever have room, for the deadlock report. An IdleCluster is the cluster
@@ -24,7 +23,7 @@ func NewIdleCluster(s Snapshot, resp MasterResponse) *IdleCluster {
 	resp.Before, resp.After = &s, &s
 	master, tracker := NewMasterState(s.Role, resp), s.Agents.Tracker()
 	idle := &AgentTracker{driverScope: s.Agents.DriverScope}
-	recovering := slices.ContainsFunc(resp.Agents, func(a operator.Agent) bool { return a.State == operator.Recovering })
+	recovering := slices.ContainsFunc(resp.Agents, func(a mesosapi.Agent) bool { return a.State == mesosapi.Recovering })
 	if !recovering && tracker.ObserveMaster(master, &s, s.Now) {
 		for _, listed := range tracker.agents {
 			a := listed.withOnlyHeld(nil)
@@ -56,7 +55,7 @@ type DeadlockModel struct {
 	onAgent map[*ledger]map[string]room.Size // what the added waiters hold on each agent, by role
 	used    map[fsm.Account]room.Size        // what they hold in each account
 	// candidates has the agents that may have room for each shape. The others have none until a waiter is removed there.
-	candidates map[waiterShape]index.Set
+	candidates map[waiterShape]AgentSet
 }
 
 // waiterShape is equal for waiters that fit the same agents.
@@ -76,7 +75,7 @@ func (c *IdleCluster) DeadlockModel(v *fsm.View) *DeadlockModel {
 	}
 	m := &DeadlockModel{
 		search:     search{planning: p, job: new(job)}, // a job without exclusions, because those expire
-		candidates: make(map[waiterShape]index.Set),
+		candidates: make(map[waiterShape]AgentSet),
 		byJob:      make(map[string][]*holding), onAgent: make(map[*ledger]map[string]room.Size), used: make(map[fsm.Account]room.Size),
 	}
 	for h := range holdingsIn(&snapshot) {
@@ -163,7 +162,7 @@ func (m *DeadlockModel) NextNeed(w *Waiter) (size room.Size, fits bool) {
 func (m *DeadlockModel) fits(l *launch) bool {
 	shape := waiterShape{l.Size, l.OfferScope, l.Constraints.String()}
 	if m.candidates[shape] == nil {
-		m.candidates[shape] = m.search.maxRoom().AtLeast(index.FirstN(len(m.search.ledgers)), l.Size)
+		m.candidates[shape] = m.search.maxRoom().AtLeast(FirstAgents(len(m.search.ledgers)), l.Size)
 	}
 	agents := m.candidates[shape]
 	for i := range agents.All() {

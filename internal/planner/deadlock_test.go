@@ -6,8 +6,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 func TestAWaiterOccupiesOnlyThePlacesInWhichItHoldsRoom(t *testing.T) {
@@ -29,7 +29,7 @@ func TestAWaiterOccupiesOnlyThePlacesInWhichItHoldsRoom(t *testing.T) {
 	} {
 		assert.Equal(t, fmt.Sprint(c.wait), m.Occupies(waiter, c.wait), c.want)
 	}
-	w.do(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "ann"})
+	w.do(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "ann"})
 	m = NewIdleCluster(w.situation(), MasterResponse{}).DeadlockModel(w.state.View())
 	assert.Equal(t, "work that is ending occupies the agents", m.Occupies(waiter, Wait{Cause: FirstExecutor}), false)
 }
@@ -42,7 +42,7 @@ func TestAWaiterCountsOnlyTowardTheQuotaOfItsRole(t *testing.T) {
 	waiterIn := func(role string) *Waiter {
 		return &Waiter{App: ann, Executor: Need{Size: cores(4), OfferScope: OfferScope{Role: role}}}
 	}
-	roles := []operator.Role{{Name: "eng", Limit: cpus(6)}, {Name: "web", Limit: cpus(6)}}
+	roles := []mesosapi.Role{{Name: "eng", Limit: cpus(6)}, {Name: "web", Limit: cpus(6)}}
 	m := NewIdleCluster(s, MasterResponse{Roles: roles}).DeadlockModel(s.View)
 	m.AddWaiter(waiterIn("eng"))
 	assert.Equal(t, "the wait in its role", m.WaitOf(waiterIn("eng")).Cause, MesosQuota)
@@ -53,9 +53,9 @@ func TestAWaiterCountsOnlyTowardTheQuotaOfItsRole(t *testing.T) {
 
 func TestATaskNeedsANewExecutorOnlyIfItsAgentIsKnownToBeGone(t *testing.T) {
 	w := newWorld(t, 8)
-	s, listed := w.situation(), []operator.Agent{{ID: "0", State: operator.Active, Resources: resourcesOfRole("*", 8, 0)}}
+	s, listed := w.situation(), []mesosapi.Agent{{ID: "0", State: mesosapi.Active, Resources: resourcesOfRole("*", 8, 0)}}
 	for name, c := range map[string]struct {
-		agents []operator.Agent
+		agents []mesosapi.Agent
 		on     string
 		want   int64
 	}{"its agent is there": {listed, "0", 1}, "its agent is gone": {listed, "1", 3}, "the agents are unknown": {nil, "1", 1}} {

@@ -192,7 +192,7 @@ func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, agents []string, enough f
 	}
 	isNotLent := func(agent string) bool { return !enough(allowed.MaxBorrowable(agent, nil, fsm.Usage{})) }
 	switch c := p.Jobs[a.ID]; {
-	case c != nil && c.problem == problemFirm, slices.ContainsFunc(agents, needsNewExecutor):
+	case c != nil && c.problem == problemFirm, slices.ContainsFunc(agents, needsNewExecutor): // w needs no detail
 	case slices.ContainsFunc(agents, isNotLent):
 		w.notLent = true
 	default:

@@ -22,7 +22,7 @@ func TestNoDriverIsLaunchedInTheRoomOfAGrant(t *testing.T) {
 	for name, prepare := range map[string]func(*world){
 		"under a Mesos quota": func(w *world) { w.quota = 4 },
 		"under a limit": func(w *world) {
-			w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 4}})
+			w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 4}})
 		},
 	} {
 		for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestNoDriverIsLaunchedInTheRoomOfAGrant(t *testing.T) {
 				w := newWorld(t, 8)
 				prepare(w)
 				if c.guaranteed {
-					w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{
+					w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{
 						Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 4}, Keep: &fsmpb.QuotaFields{TotalCores: true},
 					})
 				}
@@ -94,6 +94,6 @@ func TestAGuaranteedDriverKeepsItsRoomUntilItRuns(t *testing.T) {
 		return first.Plus(second)
 	}
 	assert.Equal(t, "kept while it is launching", kept(), cores(3))
-	w.reportDriver("job", fsm.TaskRunning)
+	w.reportDriver("job", fsmpb.TaskRunning)
 	assert.Equal(t, "kept once it runs", kept(), cores(2))
 }

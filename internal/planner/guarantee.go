@@ -405,17 +405,17 @@ func (e *enforcement) awaitsOffer(j *job, launches []launch) bool {
 	return e.since(j.SinceMs) < unusedClaimTimeout && e.isWithheld(launches)
 }
 
-// WithheldOffersAdvice is the advice for a job whose room Mesos does not offer.
+// WithheldOffersAdvice is the advice for a job whose room Mesos does not offer. It is part of a stored claimProblem, so it
+// must not change.
 const WithheldOffersAdvice = "check Mesos' whitelist and regions, and whether another framework holds the offers"
 
 // claimProblem says why nothing is preempted for a job. It is empty if nothing stands in the way.
 type claimProblem string
 
-// problemOf returns the problem of a committed claim. Stored claims have only
-// the text that users are shown, so the values of the constants below are stored, and must not change.
+// problemOf returns the problem of a committed claim.
 func problemOf(c *fsm.Claim) claimProblem { return claimProblem(c.Problem) }
 
-// The problems of a claim.
+// The problems of a claim. A stored claim has only this text, so the values must not change.
 const (
 	problemTooLarge claimProblem = "it needs more than the whole guarantee"
 	problemNoAgent  claimProblem = "no agent or Mesos quota is large enough for it and meets its constraints"

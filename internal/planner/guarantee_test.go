@@ -51,7 +51,7 @@ func TestTheNewestExecutorIsTakenWhereverTheJobClaimedRoomBefore(t *testing.T) {
 	w.notebook("ann", "", 2, 2)
 	w.submit("job", "etl", 1, 1)
 	oldest := w.live("ann")[0].AgentID
-	w.do(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{{
+	w.do(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{{
 		Queue: "etl", DriverId: "job", SinceMs: w.now.UnixMilli(),
 		Rooms: []*fsmpb.Room{{AgentId: oldest, Cores: 1, MemMib: 1024, Driver: true}, {AgentId: oldest, Cores: 1, MemMib: 1024}},
 	}}})
@@ -68,7 +68,7 @@ func TestAVictimThatHasBecomeTheLastExecutorStaysUntilThereIsAnother(t *testing.
 	w.run(delay + 1)
 	w.wantPreempted("bob/1")
 	w.agents[1] = 0
-	w.report("bob", 0, fsm.TaskLost)
+	w.report("bob", 0, fsmpb.TaskLost)
 	w.run(delay)
 	w.failOver()
 	w.run(delay + 2)
@@ -121,7 +121,7 @@ func TestAFineGrainedSessionKeepsItsClaimWhileItReconnects(t *testing.T) {
 	w.apps["session"].HasTasks = true
 	s := w.situation()
 	c := Make(s).Enforce
-	w.do(fsm.NumberEnforceGuarantees, c)
+	w.do(fsmpb.NumberEnforceGuarantees, c)
 	s.View, s.ConnectedSince = w.state.View(), s.Now
 	w.apps["session"].HasTasks = false
 	if c := Make(s).Enforce; c != nil {
@@ -137,7 +137,7 @@ func TestJobsThatCannotStartDoNotHideOneThatCan(t *testing.T) {
 	w := full(t)
 	policy := proto.CloneOf(w.state.View().Policy())
 	policy.MaxDrivers = 1000
-	w.do(fsm.NumberSetPolicy, policy)
+	w.do(fsmpb.NumberSetPolicy, policy)
 	for i := range int64(256) {
 		w.submit(fmt.Sprint("large", i), "etl", 1, 7+i%8)
 	}
@@ -160,7 +160,7 @@ func BenchmarkPreemption(b *testing.B) {
 			}
 			c.Launches = append(c.Launches, &fsmpb.ExecutorLaunch{Number: n, AgentId: fmt.Sprint(len(w.agents) - 1), Cores: 2, MemMib: 2048})
 		}
-		w.do(fsm.NumberLaunchExecutors, c)
+		w.do(fsmpb.NumberLaunchExecutors, c)
 	}
 	w.guarantee("etl", 10_000)
 	w.host(&fsmpb.HostApp{Queue: "etl", App: &fsmpb.RegisterApp{AppId: "job", FrameworkId: "job", Totals: []*fsm.ProfileTotal{{Total: 1000}}}}, 4)
@@ -184,7 +184,8 @@ func TestANoticeOfMaintenanceDoesNotProtectAnExecutor(t *testing.T) {
 			w.guarantee("etl", 6)
 			w.notebook("ann", "", 3, 2)
 			for _, agent := range c.agents {
-				w.do(fsm.NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: "ann", Agents: []*fsmpb.Maintenance{{AgentId: agent, StartMs: w.now.UnixMilli()}}})
+				w.do(fsmpb.NumberAnnounceMaintenance,
+					&fsmpb.AnnounceMaintenance{AppId: "ann", Agents: []*fsmpb.Maintenance{{AgentId: agent, StartMs: w.now.UnixMilli()}}})
 			}
 			w.notebook("job", "etl", 3, 2)
 			w.run(10 * delay)
@@ -223,7 +224,7 @@ func TestADriverWhoseApplicationsHadTwoClaimsGetsOne(t *testing.T) {
 	w.guarantee("etl", 8)
 	w.submit("job", "etl", -1, 1)
 	rooms := []*fsmpb.Room{{AgentId: "0", Cores: 1, MemMib: 1024}}
-	w.do(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{
+	w.do(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{
 		{Queue: "etl", DriverId: "job", AppId: "a", Rooms: rooms}, {Queue: "etl", DriverId: "job", AppId: "b", Rooms: rooms},
 	}})
 	if claims := Make(w.situation()).Claims; len(claims) != 1 {
@@ -257,7 +258,7 @@ func TestADriverThatStartsInItsExecutorsRoomLeavesItsOwnToTheExecutor(t *testing
 	w.run(delay + 2)
 	rooms := w.state.View().Claims()[0].Rooms
 	ofDriver, ofExecutor := rooms[0].AgentId, rooms[1].AgentId
-	w.do(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+	w.do(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
 		{DriverId: "job", TaskId: "job", AgentId: ofExecutor, FrameworkId: "fw-job"},
 	}})
 	if got := Make(w.situation()).Claims[0].Rooms; len(got) != 1 || got[0].Agent != ofDriver {
@@ -267,7 +268,7 @@ func TestADriverThatStartsInItsExecutorsRoomLeavesItsOwnToTheExecutor(t *testing
 
 func TestAskingWhyOneDriverWaitsDoesNotChangeTheAnswerForAnother(t *testing.T) {
 	w := newWorld(t, 16)
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 4}})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 4}})
 	w.submit("first", "etl", 1, 2)
 	w.submit("second", "etl", 1, 2)
 	w.now = w.now.Add(2 * time.Minute)
@@ -319,7 +320,7 @@ func TestACommittedClaimStaysWhileThePlannerCannotDecideIt(t *testing.T) {
 			w.queueDriver("driver", "etl", 2)
 		}
 		c.claim.Rooms = []*fsmpb.Room{{AgentId: "0", Cores: 2, MemMib: 2048}}
-		w.do(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{c.claim}})
+		w.do(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{c.claim}})
 		s := w.situation()
 		c.change(w, &s)
 		assert.Equal(t, name, claimedBy(Make(s)), c.want)
@@ -368,7 +369,7 @@ func TestTheRoomOutsideFirmGuaranteesIsWhatTheDriversCanHave(t *testing.T) {
 	} {
 		w := newWorld(t, 8, 8)
 		w.quota = c.quota
-		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 3, Firm: true}})
+		w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 3, Firm: true}})
 		s := w.situation()
 		for _, a := range s.Agents.All {
 			a.Resources = offerOf(a.ID, 8).Resources
@@ -390,7 +391,7 @@ func TestAnExecutorIsBorrowedIfItsQueueKeepsEitherResourceInFull(t *testing.T) {
 func TestAStoppedApplicationIsExpectedToEndOnlyForAWhile(t *testing.T) {
 	w := newWorld(t, 2)
 	w.ask("ann", "", 1, 1, 2)
-	w.do(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "ann"})
+	w.do(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "ann"})
 	w.now = w.now.Add(time.Minute)
 	w.ask("job", "", 0, 1, 2)
 	s := w.situation()

@@ -8,7 +8,6 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -29,19 +28,19 @@ type AgentSnapshot struct {
 // Inventory has the indexes of an AgentSnapshot that launches and ordinary offers don't change: which agents there are,
 // how large they are, and which attributes they have. It tells whether a launch could ever run, whatever is free now.
 type Inventory struct {
-	Attributes  *index.Attributes
-	Capacities  *index.Amounts // the capacity of each agent for drivers
-	ForDrivers  index.Set      // the agents that Mesos is known to offer to drivers
-	Schedulable index.Set      // the agents that are active, and not going down for maintenance
-	NumUnseen   int            // how many agents are known only because they run our work; see Agent.Seen
+	Attributes  *AttributeIndex
+	Capacities  *AmountIndex // the capacity of each agent for drivers
+	ForDrivers  AgentSet     // the agents that Mesos is known to offer to drivers
+	Schedulable AgentSet     // the agents that are active, and not going down for maintenance
+	NumUnseen   int          // how many agents are known only because they run our work; see Agent.Seen
 
-	total         room.Size                // the capacity of all agents together
-	agents        []*Agent                 // as of when it was built, so their free room may be out of date
-	positions     map[string]int           // by ID
-	maxCapacities *index.Amounts           // the largest capacity of each agent for any scope
-	withheld      index.Set                // see withheld.go
-	fitMemo       index.Memo[fitKey, bool] // the results of mayFit
-	matchMemo     index.Memo[string, bool] // the results of mayMatch, by Need.EquivalenceKey
+	total         room.Size               // the capacity of all agents together
+	agents        []*Agent                // as of when it was built, so their free room may be out of date
+	positions     map[string]int          // by ID
+	maxCapacities *AmountIndex            // the largest capacity of each agent for any scope
+	withheld      AgentSet                // see withheld.go
+	fitMemo       BlockMemo[fitKey, bool] // the results of mayFit
+	matchMemo     BlockMemo[string, bool] // the results of mayMatch, by Need.EquivalenceKey
 }
 
 // fitKey identifies the needs for which mayFit has the same result.
@@ -53,8 +52,8 @@ type fitKey struct {
 // FreeRoomIndex has the indexes of an AgentSnapshot that depend on the free room. They include free room that has
 // expired, and must not be modified.
 type FreeRoomIndex struct {
-	ForDrivers  func() *index.Amounts // the free room of each agent for drivers
-	forAnyScope func() *index.Amounts // the most that is free for any scope
+	ForDrivers  func() *AmountIndex // the free room of each agent for drivers
+	forAnyScope func() *AmountIndex // the most that is free for any scope
 }
 
 // Tracker returns a new tracker that starts with the agents of the snapshot. Changing it does not affect the snapshot.
@@ -75,7 +74,7 @@ func position(agents []*Agent, id string) (int, bool) {
 
 // newInventory indexes agents, which must be sorted by ID. drivers is the scope of the dispatcher's framework.
 func newInventory(agents []*Agent, drivers OfferScope) *Inventory {
-	all := index.FirstN(len(agents))
+	all := FirstAgents(len(agents))
 	positions := make(map[string]int, len(agents))
 	var total room.Size
 	for i, a := range agents {
@@ -84,9 +83,9 @@ func newInventory(agents []*Agent, drivers OfferScope) *Inventory {
 	}
 	return &Inventory{
 		agents: agents, positions: positions, total: total,
-		Attributes:    index.NewAttributes(len(agents), func(i int) []mesos.Attribute { return agents[i].Attributes }),
-		Capacities:    index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].Capacity(drivers) }),
-		maxCapacities: index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].maxShare().capacity }),
+		Attributes:    NewAttributeIndex(len(agents), func(i int) []mesos.Attribute { return agents[i].Attributes }),
+		Capacities:    NewAmountIndex(len(agents), func(i int) room.Size { return agents[i].Capacity(drivers) }),
+		maxCapacities: NewAmountIndex(len(agents), func(i int) room.Size { return agents[i].maxShare().capacity }),
 		ForDrivers:    all.Where(func(i int) bool { return agents[i].Seen && agents[i].isOfferedTo(drivers) }),
 		Schedulable:   all.Where(func(i int) bool { return agents[i].Maintenance == nil && !agents[i].inactive }),
 		withheld:      all.Where(func(i int) bool { return agents[i].isWithheld() }),
@@ -101,7 +100,7 @@ func (a *Agent) isOfferedTo(scope OfferScope) bool {
 }
 
 // FeasibleAgents visits the agents of a set that could run a need once everything on them has ended.
-func (inv *Inventory) FeasibleAgents(n *Need, among index.Set) iter.Seq[*Agent] {
+func (inv *Inventory) FeasibleAgents(n *Need, among AgentSet) iter.Seq[*Agent] {
 	return func(yield func(*Agent) bool) {
 		matching := inv.Attributes.Matching(n.Constraints)
 		for i := inv.maxCapacities.Next(matching, 0, n.Size); i >= 0; i = inv.maxCapacities.Next(matching, i+1, n.Size) {
@@ -121,7 +120,7 @@ func (inv *Inventory) HasFeasibleAgent(n *Need) bool {
 }
 
 // NotWithheld returns the agents of a set that Mesos is not known to withhold.
-func (inv *Inventory) NotWithheld(among index.Set) index.Set {
+func (inv *Inventory) NotWithheld(among AgentSet) AgentSet {
 	return among.Where(func(i int) bool { return !inv.withheld.Has(i) })
 }
 

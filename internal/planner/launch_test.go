@@ -32,23 +32,23 @@ func (w *world) offering() Snapshot {
 func (w *world) shareFairly() {
 	policy := proto.CloneOf(w.state.View().Policy())
 	policy.FairShares = true
-	w.do(fsm.NumberSetPolicy, policy)
+	w.do(fsmpb.NumberSetPolicy, policy)
 }
 
 // queueDriver submits a supervised driver with n cores.
 func (w *world) queueDriver(id, queue string, n int64) {
-	w.do(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Queue: queue, Cores: float64(n), MemMib: 1024 * n, Supervise: true})
+	w.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Queue: queue, Cores: float64(n), MemMib: 1024 * n, Supervise: true})
 }
 
 // start launches a driver on the first agent, and nominates an agent for its executor.
 func (w *world) start(id, nominated string) {
-	w.do(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+	w.do(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
 		{DriverId: id, TaskId: id, AgentId: "0", FrameworkId: "fw-" + id, ExecutorAgentId: nominated},
 	}})
 }
 
 func (w *world) reportDriver(id string, state fsm.TaskState) {
-	w.do(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(state)}}})
+	w.do(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(state)}}})
 }
 
 // ask starts an application that wants total executors, and has some of them on the first agent.
@@ -56,10 +56,10 @@ func (w *world) ask(id, queue string, has, total, size int64) *App {
 	register := &fsmpb.RegisterApp{AppId: id, FrameworkId: id, Totals: []*fsm.ProfileTotal{{Total: total}}}
 	w.host(&fsmpb.HostApp{Queue: queue, App: register}, size)
 	for n := range uint64(has) {
-		w.do(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: []*fsmpb.ExecutorLaunch{
+		w.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: []*fsmpb.ExecutorLaunch{
 			{Number: n, AgentId: "0", Cores: size, MemMib: 1024 * size},
 		}})
-		w.report(id, n, fsm.TaskRunning)
+		w.report(id, n, fsmpb.TaskRunning)
 	}
 	return w.apps[id]
 }
@@ -100,7 +100,7 @@ func TestARetryKeepsItsPlaceOnceItIsDue(t *testing.T) {
 		w.queueDriver("earlier", "other", 1)
 		w.queueDriver("retry", "etl", 1)
 		w.start("retry", "")
-		w.reportDriver("retry", fsm.TaskFailed)
+		w.reportDriver("retry", fsmpb.TaskFailed)
 		assert.Equal(t, name+": launched before it is due", launchedBy(Make(w.offering())), "earlier")
 		w.queueDriver("later", "etl", 1)
 		w.now = w.now.Add(time.Hour)
@@ -194,7 +194,7 @@ func TestAFirstExecutorKeepsItsAgentUntilThatRoomIsGone(t *testing.T) {
 				return Need{Size: cores(2), Predicate: func(a *Agent, _ []mesos.Resource) bool { return a.ID == "1" }}, false
 			}
 		}, first: "sure 2@1 " + moved, afterTTL: "sure 2@1 " + moved},
-		"the driver is being killed": {change: func(w *world) { w.do(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: "job"}) }},
+		"the driver is being killed": {change: func(w *world) { w.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "job"}) }},
 		"the driver never asks":      {change: func(w *world) { w.now = w.now.Add(firstRequestTimeout + time.Second) }},
 	} {
 		w := newWorld(t, 8, 2)
@@ -270,7 +270,7 @@ func TestAnExecutorWithoutAFixedSizeClaimsAllThatItWillTake(t *testing.T) {
 	} {
 		w := newWorld(t, 8)
 		c.quota.Queue = "etl"
-		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
+		w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
 		*w.ask("job", "etl", 0, 1, 1) = App{
 			MaxCores: c.maxCores, Executor: func(*fsm.ProfileTotal) (Need, bool) { return Need{Size: cores(1)}, true },
 		}
@@ -282,7 +282,7 @@ func TestADriverThatLacksRoomUnderALimitHasItsTurnThere(t *testing.T) {
 	for name, quota := range map[string]*fsm.Quota{"cores": {Cores: 2}, "total cores": {TotalCores: 2}, "memory": {TotalMemMib: 2048}} {
 		w := newWorld(t, 8)
 		quota.Queue = "etl"
-		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: quota})
+		w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: quota})
 		w.queueDriver("running", "etl", 1)
 		w.start("running", "")
 		w.queueDriver("large", "etl", 2)
@@ -301,7 +301,7 @@ func TestADriverThatLacksRoomUnderALimitHasItsTurnThere(t *testing.T) {
 		s.Round = nil
 		s.HoldAfter, s.PreviousJobs = time.Second, p.Jobs
 		assert.Equal(t, name+": the claims between rounds", claimedBy(Make(s)), "large")
-		w.do(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: "large"})
+		w.do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: "large"})
 		s.View = w.state.View()
 		assert.Equal(t, name+": the claims after it was killed", claimedBy(Make(s)), "")
 	}

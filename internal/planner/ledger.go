@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -141,7 +140,7 @@ func (p *planning) reindex(led *ledger) {
 
 // maxRoom returns the index with which searches skip the agents that are too full. For each agent, it has an upper
 // bound on the room that any scope can find there without reclaiming anything. The agent's ledger has the last word.
-func (p *planning) maxRoom() *index.Amounts {
+func (p *planning) maxRoom() *AmountIndex {
 	if p.roomIndex == nil {
 		p.roomIndex = p.Agents.FreeRoom.forAnyScope().Clone()
 		for _, o := range p.offers.all {

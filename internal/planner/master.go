@@ -10,9 +10,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // This file interprets what the Mesos master reports about roles and agents.
@@ -48,8 +48,8 @@ func (q *quota) appliesTo(role string) bool {
 
 // MasterResponse is what a master has reported, together with what our work held during the request.
 type MasterResponse struct {
-	Roles  []operator.Role
-	Agents []operator.Agent // optional
+	Roles  []mesosapi.Role
+	Agents []mesosapi.Agent // optional
 	// Listed means that the master has sent its list of agents, so it has none if Agents is empty.
 	Listed bool
 	// Partial means that the agents lack their maintenance windows, which only the master's registry has.
@@ -119,14 +119,14 @@ func NewMasterState(driverRole string, resp MasterResponse) *MasterState {
 // StrandedReservations returns the unused reservations that Mesos charges to the quota of a role, but does not offer to
 // that role. They only cost the role unreserved room, because Mesos offers it its own reservations even beyond its
 // limit.
-func (resp *MasterResponse) StrandedReservations(role *operator.Role) room.Size {
+func (resp *MasterResponse) StrandedReservations(role *mesosapi.Role) room.Size {
 	var sum room.Size
 	unreserved := room.OfScalars(role.Limit, room.Unlimited).Excess(room.OfScalars(role.Allocated, 0))
 	for i := range resp.Agents {
 		for _, r := range resp.Agents[i].Resources {
 			switch {
 			case r.Role == "*" || !roleCovers(role.Name, r.Role): // not charged to this quota
-			case r.Role == role.Name && resp.Agents[i].State == operator.Active: // offered to the role
+			case r.Role == role.Name && resp.Agents[i].State == mesosapi.Active: // offered to the role
 				unreserved = unreserved.Excess(unusedOf(r))
 			default: // reserved for a nested role, or on an inactive agent
 				sum = sum.Plus(unusedOf(r))
@@ -137,11 +137,11 @@ func (resp *MasterResponse) StrandedReservations(role *operator.Role) room.Size 
 }
 
 // unusedOf returns the unused part of a resource.
-func unusedOf(r operator.Resource) room.Size { return room.OfScalar(r.Name, max(r.Total-r.Used, 0)) }
+func unusedOf(r mesosapi.Resource) room.Size { return room.OfScalar(r.Name, max(r.Total-r.Used, 0)) }
 
 // freeOn returns the free and the total room of an agent that a role can have, and what all roles together use of the
 // agent.
-func freeOn(a *operator.Agent, role string) (free, total, used room.Size) {
+func freeOn(a *mesosapi.Agent, role string) (free, total, used room.Size) {
 	for _, r := range a.Resources {
 		used = used.Plus(room.OfScalar(r.Name, r.Used))
 		if r.OpenTo(role) {
@@ -157,16 +157,16 @@ func freeOn(a *operator.Agent, role string) (free, total, used room.Size) {
 }
 
 // newAgent converts a listed agent. ours is the most that our work held there, which is counted as free.
-func (m *MasterState) newAgent(listed *operator.Agent, ours room.Size, wallTime time.Time) *Agent {
+func (m *MasterState) newAgent(listed *mesosapi.Agent, ours room.Size, wallTime time.Time) *Agent {
 	shareOf := func(key, role string) roleShare {
 		free, total, used := freeOn(listed, role)
 		return roleShare{role: key, free: free.Plus(ours.Min(used)), capacity: total}
 	}
 	a := &Agent{
-		ID: listed.ID, Host: listed.Host, Seen: true, unreserved: shareOf("", "*"), inactive: listed.State != operator.Active,
+		ID: listed.ID, Host: listed.Host, Seen: true, unreserved: shareOf("", "*"), inactive: listed.State != mesosapi.Active,
 	}
 	for name, value := range listed.Attributes {
-		a.Attributes = append(a.Attributes, operator.Attribute(name, fmt.Sprint(value)))
+		a.Attributes = append(a.Attributes, mesosapi.Attribute(name, fmt.Sprint(value)))
 	}
 	slices.SortFunc(a.Attributes, func(x, y mesos.Attribute) int { return strings.Compare(x.Name, y.Name) })
 	for _, r := range listed.Resources {

@@ -16,10 +16,10 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	testtasks "github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -28,7 +28,7 @@ type comparison struct {
 	*realmesos.Mesos
 	t      *testing.T
 	role   string
-	client operator.Client
+	client mesosapi.Client
 	agents *AgentTracker
 	now    time.Time
 }
@@ -36,7 +36,7 @@ type comparison struct {
 func newComparison(t *testing.T, role string, options realmesos.Options) *comparison {
 	m := realmesos.Require(t, options)
 	agents := NewAgentTracker(fsm.New().View(), OfferScope{})
-	return &comparison{Mesos: m, t: t, role: role, client: operator.Client{Master: m.URL}, agents: agents, now: time.Now()}
+	return &comparison{Mesos: m, t: t, role: role, client: mesosapi.Client{Master: m.URL}, agents: agents, now: time.Now()}
 }
 
 func (c *comparison) must(err error) {

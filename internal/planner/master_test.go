@@ -8,14 +8,14 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
-func listedWithCores(id string, state operator.State, role string, cores float64) operator.Agent {
-	return operator.Agent{ID: id, State: state, Resources: []operator.Resource{{Name: "cpus", Role: role, Total: cores}}}
+func listedWithCores(id string, state mesosapi.State, role string, cores float64) mesosapi.Agent {
+	return mesosapi.Agent{ID: id, State: state, Resources: []mesosapi.Resource{{Name: "cpus", Role: role, Total: cores}}}
 }
 
 func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
@@ -23,8 +23,8 @@ func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
 		s := &Snapshot{View: fsm.New().View()}
 		m := NewMasterState("batch", MasterResponse{
 			Before: s, After: s,
-			Roles:  []operator.Role{{Name: "batch", Limit: map[string]float64{"cpus": limit}}},
-			Agents: []operator.Agent{listedWithCores("old", operator.Drained, "batch", 8), listedWithCores("new", operator.Active, "batch", 8)},
+			Roles:  []mesosapi.Role{{Name: "batch", Limit: map[string]float64{"cpus": limit}}},
+			Agents: []mesosapi.Agent{listedWithCores("old", mesosapi.Drained, "batch", 8), listedWithCores("new", mesosapi.Active, "batch", 8)},
 		})
 		if got := m.quotas[0].limit.Minus(m.quotas[0].foreign).Cores(); got != want {
 			t.Errorf("a limit of %v leaves %v cores, want %v", limit, got, want)
@@ -34,8 +34,8 @@ func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
 
 func TestAnAgentThatIsNeverOfferedEndsNoDeadlock(t *testing.T) {
 	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
-	answer := MasterResponse{Before: s, After: s, Agents: []operator.Agent{
-		listedWithCores("offered", operator.Active, "*", 2), listedWithCores("silent", operator.Active, "*", 8),
+	answer := MasterResponse{Before: s, After: s, Agents: []mesosapi.Agent{
+		listedWithCores("offered", mesosapi.Active, "*", 2), listedWithCores("silent", mesosapi.Active, "*", 8),
 	}}
 	agents := NewAgentTracker(s.View, OfferScope{})
 	offer := mesos.Offer{AgentID: mesos.AgentID{Value: "offered"}}
@@ -54,7 +54,7 @@ func TestAnAgentThatIsNeverOfferedEndsNoDeadlock(t *testing.T) {
 }
 
 // listing returns a snapshot without work, after the master has reported these roles and agents to the role "batch".
-func listing(roles []operator.Role, listed ...operator.Agent) *Snapshot {
+func listing(roles []mesosapi.Role, listed ...mesosapi.Agent) *Snapshot {
 	s := &Snapshot{Rules: Rules{Role: "batch"}, View: fsm.New().View(), Now: time.Unix(1000, 0), WallTime: time.Unix(1e6, 0)}
 	s.Master = NewMasterState(s.Role, MasterResponse{Before: s, After: s, Roles: roles, Agents: listed})
 	agents := NewAgentTracker(s.View, OfferScope{})
@@ -66,31 +66,31 @@ func listing(roles []operator.Role, listed ...operator.Agent) *Snapshot {
 func cpus(n float64) map[string]float64 { return map[string]float64{"cpus": n} }
 
 func TestWhichListedAgentsAreUsable(t *testing.T) {
-	window := func(begin, end int64) func(*operator.Agent) {
-		return func(a *operator.Agent) {
-			a.Maintenance = operator.Window{Begin: time.Unix(1e6+begin, 0), End: time.Unix(1e6+end, 0)}
+	window := func(begin, end int64) func(*mesosapi.Agent) {
+		return func(a *mesosapi.Agent) {
+			a.Maintenance = mesosapi.Window{Begin: time.Unix(1e6+begin, 0), End: time.Unix(1e6+end, 0)}
 		}
 	}
 	for name, c := range map[string]struct {
-		change func(*operator.Agent)
+		change func(*mesosapi.Agent)
 		want   int
 	}{
-		"active":                {func(*operator.Agent) {}, 1},
-		"drained":               {func(a *operator.Agent) { a.State = operator.Drained }, 0},
-		"without an ID":         {func(a *operator.Agent) { a.ID = "" }, 0},
+		"active":                {func(*mesosapi.Agent) {}, 1},
+		"drained":               {func(a *mesosapi.Agent) { a.State = mesosapi.Drained }, 0},
+		"without an ID":         {func(a *mesosapi.Agent) { a.ID = "" }, 0},
 		"in maintenance":        {window(-60, 60), 0},
 		"after its maintenance": {window(-60, -30), 1},
 		"long before it":        {window(1e6, 2e6), 1},
 	} {
-		a := listedWithCores("a", operator.Active, "*", 8)
+		a := listedWithCores("a", mesosapi.Active, "*", 8)
 		c.change(&a)
 		assert.Equal(t, name, listing(nil, a).Agents.Inventory().Schedulable.Len(), c.want)
 	}
 }
 
 func TestARefinedReservationIsNotCountedOn(t *testing.T) {
-	a := listedWithCores("a", operator.Active, "batch", 8)
-	a.Refined = []operator.Resource{{Name: "cpus", Role: "batch", Total: 3, Used: 1}, {Name: "cpus", Role: "web", Total: 2}}
+	a := listedWithCores("a", mesosapi.Active, "batch", 8)
+	a.Refined = []mesosapi.Resource{{Name: "cpus", Role: "batch", Total: 3, Used: 1}, {Name: "cpus", Role: "web", Total: 2}}
 	a.Resources[0].Used = 1
 	got := listing(nil, a).Agents.All[0]
 	assert.Equal(t, "the free cores", got.Free(OfferScope{}).Cores(), 5)
@@ -99,16 +99,16 @@ func TestARefinedReservationIsNotCountedOn(t *testing.T) {
 
 func TestOnlyReservationsThatAreChargedButNotOfferedAreStranded(t *testing.T) {
 	for role, want := range map[string]float64{"*": 0, "batch": 0, "batch/nested": 4, "web": 0} {
-		resp := MasterResponse{Agents: []operator.Agent{listedWithCores("a", operator.Active, role, 4)}}
-		assert.Equal(t, role, resp.StrandedReservations(&operator.Role{Name: "batch", Limit: cpus(10)}).Cores(), want)
+		resp := MasterResponse{Agents: []mesosapi.Agent{listedWithCores("a", mesosapi.Active, role, 4)}}
+		assert.Equal(t, role, resp.StrandedReservations(&mesosapi.Role{Name: "batch", Limit: cpus(10)}).Cores(), want)
 	}
 }
 
 func TestMesosKeepsRoomForTheUnmetGuaranteesOfOtherTopLevelRoles(t *testing.T) {
-	s := listing([]operator.Role{
+	s := listing([]mesosapi.Role{
 		{Name: "eng", Guarantee: cpus(4), Exclusive: true}, {Name: "eng/etl", Guarantee: cpus(3), Exclusive: true},
 		{Name: "web", Guarantee: cpus(3), Consumed: cpus(1), Exclusive: true},
-	}, listedWithCores("a", operator.Active, "*", 10))
+	}, listedWithCores("a", mesosapi.Active, "*", 10))
 	p := newPlanning(s)
 	for _, c := range []struct {
 		role, quota string
@@ -125,7 +125,7 @@ func TestMesosKeepsRoomForTheUnmetGuaranteesOfOtherTopLevelRoles(t *testing.T) {
 }
 
 func TestWithoutAListTheAgentsOfARoleWithRoomOfItsOwnAreUnknown(t *testing.T) {
-	roles := []operator.Role{{Name: "web", Exclusive: true}, {Name: "batch", Exclusive: true}}
+	roles := []mesosapi.Role{{Name: "web", Exclusive: true}, {Name: "batch", Exclusive: true}}
 	for role, want := range map[string]bool{"": false, "web": true, "web/a": true, "batch/a": false, "other": false} {
 		l := newPlanning(listing(roles)).firstExecutor(&Need{OfferScope: OfferScope{Role: role}})
 		assert.Equal(t, "unknown for "+role, l.agentsUnknown, want)
@@ -138,8 +138,8 @@ func TestWithoutAListTheAgentsOfARoleWithRoomOfItsOwnAreUnknown(t *testing.T) {
 }
 
 func TestAFirstExecutorWithGPUsCountsOnListedAgentsWithGPUs(t *testing.T) {
-	a := listedWithCores("a", operator.Active, "*", 8)
-	a.Resources = append(a.Resources, operator.Resource{Name: "gpus", Role: "*", Total: 1})
+	a := listedWithCores("a", mesosapi.Active, "*", 8)
+	a.Resources = append(a.Resources, mesosapi.Resource{Name: "gpus", Role: "*", Total: 1})
 	for _, c := range []struct {
 		gpus                     float64
 		driversAccept, oversized bool
@@ -154,8 +154,8 @@ func TestAFirstExecutorWithGPUsCountsOnListedAgentsWithGPUs(t *testing.T) {
 }
 
 func TestAnExecutorSharesOnlyTheQuotaOfItsOwnRoleWithItsDriver(t *testing.T) {
-	roles := []operator.Role{{Name: "batch", Limit: cpus(4)}, {Name: "web", Limit: cpus(4)}}
-	s := listing(roles, listedWithCores("a", operator.Active, "*", 8))
+	roles := []mesosapi.Role{{Name: "batch", Limit: cpus(4)}, {Name: "web", Limit: cpus(4)}}
+	s := listing(roles, listedWithCores("a", mesosapi.Active, "*", 8))
 	for role, want := range map[string]bool{"": true, "web": false} {
 		executor := &launch{Need: Need{Size: room.Of(4, 0, 0), OfferScope: OfferScope{Role: role}}}
 		assert.Equal(t, "oversized in the role "+role, newPlanning(s).isOversized(room.Of(1, 0, 0), executor), want)

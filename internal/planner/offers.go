@@ -7,7 +7,6 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -74,9 +73,9 @@ func mergeOffers(offers []mesos.Offer) []*offer {
 // offerSet has the offers of a round, with indexes by position in all.
 type offerSet struct {
 	all        []*offer
-	attributes *index.Attributes
-	remaining  *index.Amounts // what the drivers of the plan leave of each offer
-	unclaimed  *index.Amounts // what its claims leave of that
+	attributes *AttributeIndex
+	remaining  *AmountIndex // what the drivers of the plan leave of each offer
+	unclaimed  *AmountIndex // what its claims leave of that
 }
 
 // readOffers merges and indexes the offers of the round, and links each with the ledger of its agent. An offer is proof
@@ -93,8 +92,8 @@ func (p *planning) readOffers() {
 		o.ledger.offer, o.ledger.fresh = o, true
 	}
 	p.offers.all = all
-	p.offers.attributes = index.NewAttributes(len(all), func(i int) []mesos.Attribute { return all[i].attributes })
-	p.offers.remaining = index.NewAmounts(len(all), func(i int) room.Size { return all[i].size })
+	p.offers.attributes = NewAttributeIndex(len(all), func(i int) []mesos.Attribute { return all[i].attributes })
+	p.offers.remaining = NewAmountIndex(len(all), func(i int) room.Size { return all[i].size })
 	p.offers.unclaimed = p.offers.remaining.Clone()
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -151,8 +150,8 @@ type planning struct {
 	isRound  bool  // the caller has passed a Round; otherwise, Round is an empty one
 
 	// The places in which room can be short.
-	ledgers       []*ledger      // one for each agent, by position; each is nil until ledgerAt creates it
-	roomIndex     *index.Amounts // see maxRoom
+	ledgers       []*ledger    // one for each agent, by position; each is nil until ledgerAt creates it
+	roomIndex     *AmountIndex // see maxRoom
 	offers        offerSet
 	quotas        []*ledger              // one for each Mesos quota
 	accountLimits map[fsm.Account]*limit // see limitOf
@@ -172,7 +171,7 @@ type planning struct {
 
 	// What earlier searches have learned, to make later ones cheaper.
 	scan       scanState
-	infeasible map[infeasibleKey]index.Set // the agents that are too small even after reclaiming
+	infeasible map[infeasibleKey]AgentSet // the agents that are too small even after reclaiming
 
 	// The jobs, and what has been decided for them so far.
 	guarantees       map[string]guarantee // by queue
@@ -182,7 +181,7 @@ type planning struct {
 	plannedDrivers   map[string]bool      // queued drivers that have been planned ahead of their place, and that planQueue skips
 	firstExecutorMax map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
 	agentClaimants   []*job               // the jobs of the last stage that claim room on agents that is not free yet; see isClaimedAlready
-	provenAgents     map[string]bool      // the result of failedlaunch.ProvenAgents; nil until it is needed
+	provenAgents     map[string]bool      // the result of agenthealth.ProvenAgents; nil until it is needed
 	numJobs          int                  // launched drivers that get their executors from the nodes
 	anyContested     bool                 // see limit.contested
 	hasOversized     bool                 // a launched driver waits for an executor that fits no known agent
@@ -238,7 +237,7 @@ func Make(s Snapshot) *Plan {
 func newPlanning(s *Snapshot) *planning {
 	p := &planning{
 		Snapshot: s, nowMs: s.Now.UnixMilli(), ledgers: make([]*ledger, len(s.Agents.All)),
-		accountLimits: make(map[fsm.Account]*limit), ownerLimits: make(map[owner][]*limit), infeasible: make(map[infeasibleKey]index.Set),
+		accountLimits: make(map[fsm.Account]*limit), ownerLimits: make(map[owner][]*limit), infeasible: make(map[infeasibleKey]AgentSet),
 		guarantees: guaranteesIn(s.View), executorless: make(map[string]*job), plannedDrivers: make(map[string]bool),
 		tentativeJobs: make(map[string]*job),
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -259,7 +258,7 @@ func (s *search) previousAgent(l *launch) candidate {
 
 // bestCandidate compares up to maxCandidates agents on which work would have to end, and returns the best. best is the
 // best one so far, if any.
-func (s *search) bestCandidate(l *launch, among index.Set, best candidate, isFirst bool) candidate {
+func (s *search) bestCandidate(l *launch, among AgentSet, best candidate, isFirst bool) candidate {
 	numCompared := 0
 	for led := range s.candidateAgents(l, among, isFirst, &best) {
 		c := s.evaluate(led, l, s.relaxed)

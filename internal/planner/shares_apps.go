@@ -149,7 +149,7 @@ func (s *shares) anyLacksAgents() bool {
 	return slices.ContainsFunc(s.unserved, func(t turn) bool { return t.exceeded == nil })
 }
 
-// lacksAgents is for an application that has had its turn. It reports whether that has no claim only because the agents are busy.
+// lacksAgents reports whether an application that has had its turn is without a claim only because the agents are busy.
 func (p *planning) lacksAgents(j *job, next []launch) bool {
 	return !j.hasClaim && j.settings.allows(j.size.Plus(next[0].Size)) && p.exceededLimit(j, usageOf(next...)) == nil &&
 		p.Agents.Inventory().mayFit(&next[0].Need)

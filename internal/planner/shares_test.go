@@ -18,7 +18,7 @@ func TestTheDriverOfTheLowestShareIsLaunchedFirst(t *testing.T) {
 	for weight, want := range map[float64]string{1: "b1 b2 a1", 10: "b1 a1 a2"} {
 		w := newWorld(t, 5)
 		w.shareFairly()
-		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", Weight: weight}})
+		w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", Weight: weight}})
 		w.ask("ann", "a", 1, 1, 2)
 		for _, id := range []string{"a1", "a2", "a3", "b1", "b2", "b3"} {
 			w.queueDriver(id, id[:1], 1)
@@ -38,7 +38,7 @@ func TestGrowingApplicationsClaimTheFreeRoomInTurns(t *testing.T) {
 			w.apps["bob"].Executor = func(*fsm.ProfileTotal) (Need, bool) { return Need{Size: cores(1)}, true }
 		}, "bob 4@0"},
 		"within their limits": {func(w *world) {
-			w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "b", TotalCores: 3}})
+			w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "b", TotalCores: 3}})
 		}, "bob 1@0 1@0 ann 1@0"},
 	} {
 		w := newWorld(t, 8)
@@ -55,7 +55,7 @@ func TestAFirstExecutorTakesItsTurnByPriorityBeforeShare(t *testing.T) {
 		w := newWorld(t, 4)
 		policy := proto.CloneOf(w.state.View().Policy())
 		policy.FairShares, policy.QueuePriorities = true, []*fsmpb.QueuePriority{{Queue: "a", Priority: priority}}
-		w.do(fsm.NumberSetPolicy, policy)
+		w.do(fsmpb.NumberSetPolicy, policy)
 		w.ask("running", "a", 1, 1, 2)
 		w.ask("ann", "a", 0, 1, 2)
 		w.ask("bob", "b", 0, 1, 2)
@@ -80,7 +80,7 @@ func TestADriverClaimsFreeRoomInItsTurnWhileItCanUseIt(t *testing.T) {
 	p = plan(p.Jobs)
 	assert.NotContains(t, claimedBy(p), "job")
 	assert.NotContains(t, claimedBy(plan(p.Jobs)), "job")
-	w.do(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, FrameworkId: "fw"})
+	w.do(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, FrameworkId: "fw"})
 	assert.NotContains(t, claimedBy(plan(nil)), "job")
 }
 
@@ -100,7 +100,7 @@ func TestOnlyAJobThatCouldUseTheRoomIsNamedAsHavingItsTurn(t *testing.T) {
 		w.queueDriver("theirs", "b", c.cores)
 		w.queueDriver("ours", "a", 1)
 		if c.quota != nil {
-			w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
+			w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
 		}
 		ours, _ := w.state.Driver("ours")
 		assert.Equal(t, name, strings.Contains(Make(w.offering()).TurnBefore(ours), "the turn of queue 'b'"), c.want)
@@ -161,14 +161,14 @@ func TestAFurtherExecutorClaimsBusyRoomOnlyAfterHoldAfterAndAgainstALaterTurn(t 
 func TestAClaimUnderALimitKeepsItsPlaceOnlyThere(t *testing.T) {
 	w := newWorld(t, 4)
 	w.shareFairly()
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", TotalCores: 4}})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", TotalCores: 4}})
 	w.ask("limited", "a", 0, 1, 2)
 	w.now = w.now.Add(time.Second)
 	w.ask("running", "a", 2, 2, 2)
 	p := w.replan(nil, time.Second)
 	assert.Equal(t, "the claims at the limit", claimedBy(p), "limited")
 	w.queueDriver("small", "b", 1)
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", TotalCores: 6}})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", TotalCores: 6}})
 	w.agents[0] += 2
 	assert.Equal(t, "the first claim", w.replan(p, time.Second).Claims[0].Name(), "small")
 }
@@ -182,7 +182,7 @@ func BenchmarkWaitingApplications(b *testing.B) {
 		w.ask(id, fmt.Sprint("q", i%20), 0, 3, 2)
 		if i < 1000 {
 			launch := &fsmpb.ExecutorLaunch{AgentId: fmt.Sprint(i / 2), Cores: 2, MemMib: 2048}
-			w.do(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: []*fsmpb.ExecutorLaunch{launch}})
+			w.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: []*fsmpb.ExecutorLaunch{launch}})
 		}
 	}
 	w.now = w.now.Add(time.Hour)
@@ -200,14 +200,14 @@ func BenchmarkWaitingApplications(b *testing.B) {
 func withDeficit(t testing.TB, agents int, executors int64) (*world, *Plan) {
 	w := newWorld(t, append([]int64{4}, slices.Repeat([]int64{8}, agents)...)...)
 	w.shareFairly()
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", Weight: 3}})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", Weight: 3}})
 	w.ask("large", "a", 1, 1+executors, 4)
 	p := w.replan(nil, 0)
 	w.now = w.now.Add(time.Second)
 	w.ask("small", "b", 0, int64(9*agents), 1)
 	for n := range 7 * agents {
 		launch := &fsmpb.ExecutorLaunch{Number: uint64(n), AgentId: fmt.Sprint(1 + n/7), Cores: 1, MemMib: 1024}
-		w.do(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "small", Launches: []*fsmpb.ExecutorLaunch{launch}})
+		w.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "small", Launches: []*fsmpb.ExecutorLaunch{launch}})
 	}
 	return w, w.replan(p, delay*time.Second)
 }
@@ -216,10 +216,10 @@ func TestTheRestOfAClaimStaysOnItsAgentsAfterALaunch(t *testing.T) {
 	w, p := withDeficit(t, 2, 2)
 	assert.Equal(t, "the claims", claimedBy(p), "large 4@1 4@2")
 	for n := range uint64(3) {
-		w.report("small", n, fsm.TaskFinished)
+		w.report("small", n, fsmpb.TaskFinished)
 	}
 	launch := &fsmpb.ExecutorLaunch{Number: 1, AgentId: "1", Cores: 4, MemMib: 4096}
-	w.do(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "large", Launches: []*fsmpb.ExecutorLaunch{launch}})
+	w.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "large", Launches: []*fsmpb.ExecutorLaunch{launch}})
 	assert.Equal(t, "the claims after the launch", claimedBy(w.replan(p, time.Second)), "large 4@2")
 }
 

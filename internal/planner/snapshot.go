@@ -48,7 +48,7 @@ type Snapshot struct {
 	AgentsKnown bool
 
 	// Round is set if the plan is to launch drivers. Otherwise, the plan only looks at the queued drivers that have a
-	// claim or a guarantee.
+	// claim or a guarantee, unless shares are fair or a limit is contested; see planTurns and planQueue.
 	*Round
 	// IgnoreOfferTTL means that free room counts however long ago it was seen.
 	IgnoreOfferTTL bool

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 )
 
@@ -173,7 +172,7 @@ func (p *planning) victimsInOrder() iter.Seq[*holding] {
 
 // agentsOfVictims visits the agents in among that run the executors of victimsInOrder, in that order and possibly
 // repeatedly. It stops when even a single victim would be no better than the victims of best.
-func (s *search) agentsOfVictims(among index.Set, best *candidate) iter.Seq[*ledger] {
+func (s *search) agentsOfVictims(among AgentSet, best *candidate) iter.Seq[*ledger] {
 	return func(yield func(*ledger) bool) {
 		for h := range s.victimsInOrder() {
 			if len(best.reclaimed) > 0 && compareVictims([]*holding{h}, best.reclaimed) >= 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 var seeds = flag.Uint64("seeds", 25, "how many random clusters to simulate")
@@ -92,7 +92,7 @@ func simulate(t *testing.T, test func(*testing.T, *world, *rand.Rand)) {
 }
 
 func TestAJobStartsInTimeIfEnoughCanBeTakenAndTakesNoMore(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T, w *world, r *rand.Rand) {
 		size, failover := 1+r.Int64N(4), r.IntN(2*delay)
 		possible, free, before := w.enoughCanBeTaken(size), w.free(), w.live("")
@@ -123,7 +123,7 @@ func TestAJobStartsInTimeIfEnoughCanBeTakenAndTakesNoMore(t *testing.T) {
 }
 
 func TestGreedyQueuesDoNotPreemptBackAndForth(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T, w *world, r *rand.Rand) {
 		for i := range 4 {
 			queue := []string{"etl", "ml"}[i%2]
@@ -148,7 +148,7 @@ func TestAFirmGuaranteeSparesARoleThatHasAReservationOnTheAgent(t *testing.T) {
 		w.reservedForWeb = reserved
 		w.notebook("ann", "", 4, 2)
 		w.apps["ann"].Role = "web"
-		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 2, Firm: true}})
+		w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 2, Firm: true}})
 		w.notebook("job", "etl", 1, 2)
 		w.run(delay + 2)
 		w.wantPreempted(want...)

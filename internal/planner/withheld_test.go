@@ -9,16 +9,16 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // silence is a cluster in which Mesos lists a large agent with 8 cores, but offers only a small one with 2.
 type silence struct {
 	reserved     string // for whom the large agent is
 	gpus         float64
-	roles        []operator.Role
+	roles        []mesosapi.Role
 	offeredOnce  bool        // the large agent was, so it may have been refused
 	change       *fsm.Change // happens before the offer of the small agent
 	framework    string      // gets that offer; the dispatcher's ID is empty
@@ -29,9 +29,9 @@ type silence struct {
 
 func TestAnAgentCountsAsFullOnlyWhileMesosOwesAnOfferOfIt(t *testing.T) {
 	cores := func(n float64) map[string]float64 { return map[string]float64{"cpus": n} }
-	limit := func(role string, n float64) []operator.Role { return []operator.Role{{Name: role, Limit: cores(n)}} }
-	keep := func(n float64) []operator.Role {
-		return []operator.Role{{Name: "web", Guarantee: cores(n), Exclusive: true}}
+	limit := func(role string, n float64) []mesosapi.Role { return []mesosapi.Role{{Name: role, Limit: cores(n)}} }
+	keep := func(n float64) []mesosapi.Role {
+		return []mesosapi.Role{{Name: "web", Guarantee: cores(n), Exclusive: true}}
 	}
 	subscribed := &fsm.Change{Event: fsm.FrameworkSubscribe, App: &fsm.App{Framework: fsm.Framework{ID: "new"}}}
 	submitted := &fsm.Change{Driver: &fsm.Driver{State: fsm.DriverQueued}}
@@ -60,9 +60,9 @@ func TestAnAgentCountsAsFullOnlyWhileMesosOwesAnOfferOfIt(t *testing.T) {
 
 func (c silence) check(t *testing.T) {
 	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
-	large := listedWithCores("large", operator.Active, cmp.Or(c.reserved, "*"), 8)
-	large.Resources = append(large.Resources, operator.Resource{Name: "gpus", Role: "*", Total: c.gpus})
-	listed := []operator.Agent{large, listedWithCores("small", operator.Active, "*", 2)}
+	large := listedWithCores("large", mesosapi.Active, cmp.Or(c.reserved, "*"), 8)
+	large.Resources = append(large.Resources, mesosapi.Resource{Name: "gpus", Role: "*", Total: c.gpus})
+	listed := []mesosapi.Agent{large, listedWithCores("small", mesosapi.Active, "*", 2)}
 	master := NewMasterState("batch", MasterResponse{Before: s, After: s, Roles: c.roles, Agents: listed})
 	agents := NewAgentTracker(s.View, OfferScope{})
 	offerCores := func(id string, cores float64) {
@@ -110,7 +110,7 @@ func BenchmarkOneOfferAmongManyListedAgents(b *testing.B) {
 	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
 	answer := MasterResponse{Before: s, After: s}
 	for i := range 10_000 {
-		answer.Agents = append(answer.Agents, listedWithCores(strconv.Itoa(i), operator.Active, "*", 8))
+		answer.Agents = append(answer.Agents, listedWithCores(strconv.Itoa(i), mesosapi.Active, "*", 8))
 	}
 	agents := NewAgentTracker(s.View, OfferScope{})
 	agents.ObserveMaster(NewMasterState("batch", answer), s, s.Now.Add(time.Hour))

@@ -13,8 +13,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 const delay = 30 // seconds, both before and after the notice
@@ -43,11 +43,11 @@ func cores(n int64) room.Size { return room.Size{MilliCores: 1000 * n, MemMiB: 1
 
 func newWorld(t testing.TB, agents ...int64) *world {
 	w := &world{t: t, state: fsm.New(), now: time.Unix(1e9, 0), agents: agents, others: map[string]int64{}, apps: map[string]*App{}, wanted: map[string]int64{}}
-	w.do(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	w.do(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	return w
 }
 
-func (w *world) do(n fsm.Number, body proto.Message) *fsmpb.Result {
+func (w *world) do(n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	w.t.Helper()
 	w.index++
 	stamp := fsm.Stamp{TimeMs: w.now.Add(time.Hour).UnixMilli() + int64(w.index)}
@@ -56,15 +56,15 @@ func (w *world) do(n fsm.Number, body proto.Message) *fsmpb.Result {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r, err := fsm.DecodeResult(w.state.Apply(w.index, fsm.StampClock(entry, w.now.UnixMilli(), fsm.CommandVersion)))
+	r, err := fsmpb.DecodeResult(w.state.Apply(w.index, fsm.StampClock(entry, w.now.UnixMilli(), fsm.CommandVersion)))
 	if err != nil || fsm.Code(r.Code).Refused() {
-		w.t.Fatalf("%s: result %v, error %v, want it to be accepted", n.Name(), r, err)
+		w.t.Fatalf("%s: result %v, error %v, want it to be accepted", fsm.CommandName(n), r, err)
 	}
 	return r
 }
 
 func (w *world) guarantee(queue string, n int64) {
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: queue, GuaranteedCores: float64(n)}, ClearGuaranteedCores: true})
+	w.do(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: queue, GuaranteedCores: float64(n)}, ClearGuaranteedCores: true})
 }
 
 // notebook starts an application in client mode, with as many of its executors as fit.
@@ -75,19 +75,21 @@ func (w *world) notebook(id, queue string, executors, size int64) {
 
 func (w *world) host(c *fsmpb.HostApp, size int64) {
 	c.FailoverTimeoutMs = 60_000
-	w.do(fsm.NumberHostApp, c)
-	w.do(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: c.App.AppId, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: c.App.FrameworkId}})
+	w.do(fsmpb.NumberHostApp, c)
+	w.do(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: c.App.AppId,
+		Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: c.App.FrameworkId}})
 	w.apps[c.App.AppId] = &App{Executor: func(*fsm.ProfileTotal) (Need, bool) { return Need{Size: cores(size)}, false }}
 }
 
 // submit queues a driver with one core. Its application will have the same id.
 func (w *world) submit(id, queue string, executors, size int64) {
-	w.do(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Queue: queue, Cores: 1, MemMib: 1024, ExecutorCores: float64(size), ExecutorMemMib: 1024 * size})
+	w.do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Queue: queue, Cores: 1, MemMib: 1024, ExecutorCores: float64(size),
+		ExecutorMemMib: 1024 * size})
 	w.wanted[id] = executors
 }
 
-func resourcesOfRole(role string, total, used int64) []operator.Resource {
-	return []operator.Resource{
+func resourcesOfRole(role string, total, used int64) []mesosapi.Resource {
+	return []mesosapi.Resource{
 		{Name: "cpus", Role: role, Total: float64(total), Used: float64(used)},
 		{Name: "mem", Role: role, Total: float64(1024 * total), Used: float64(1024 * used)},
 	}
@@ -109,12 +111,12 @@ func (w *world) situation() Snapshot {
 		if w.reservedForWeb > 0 {
 			resources = append(resources, resourcesOfRole("web", w.reservedForWeb, w.reservedForWeb)...)
 		}
-		answer.Agents = append(answer.Agents, operator.Agent{ID: id, State: operator.Active, Resources: resources})
+		answer.Agents = append(answer.Agents, mesosapi.Agent{ID: id, State: mesosapi.Active, Resources: resources})
 	}
 	if w.quota > 0 {
 		used := float64(w.quota - free[""])
 		limit := map[string]float64{"cpus": float64(w.quota)}
-		answer.Roles = []operator.Role{{Name: "*", Limit: limit, Allocated: map[string]float64{"cpus": used}}}
+		answer.Roles = []mesosapi.Role{{Name: "*", Limit: limit, Allocated: map[string]float64{"cpus": used}}}
 	}
 	agents := NewAgentTracker(s.View, OfferScope{})
 	s.Master = NewMasterState("*", answer)
@@ -127,7 +129,7 @@ func (w *world) run(seconds int) {
 	for range seconds {
 		w.now = w.now.Add(time.Second)
 		if c := Make(w.situation()).Enforce; c != nil {
-			w.do(fsm.NumberEnforceGuarantees, c)
+			w.do(fsmpb.NumberEnforceGuarantees, c)
 			for _, p := range c.Preemptions {
 				for _, e := range p.Executors {
 					w.preempted = append(w.preempted, fmt.Sprint(e.AppId, "/", e.Number))
@@ -137,7 +139,7 @@ func (w *world) run(seconds int) {
 				w.decided(c)
 			}
 			for _, e := range c.Overdue {
-				w.report(e.AppId, e.Number, fsm.TaskKilled)
+				w.report(e.AppId, e.Number, fsmpb.TaskKilled)
 			}
 		}
 		w.launch()
@@ -145,7 +147,8 @@ func (w *world) run(seconds int) {
 }
 
 func (w *world) report(app string, executor uint64, state fsm.TaskState) {
-	w.do(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: app, Statuses: []*fsm.Status{{TaskId: fmt.Sprint(executor), State: int32(state)}}})
+	w.do(fsmpb.NumberRecordExecutorStatuses,
+		&fsmpb.RecordExecutorStatuses{AppId: app, Statuses: []*fsm.Status{{TaskId: fmt.Sprint(executor), State: int32(state)}}})
 }
 
 // failOver continues from a snapshot.
@@ -233,8 +236,9 @@ func (w *world) launch() {
 			if agent == "" {
 				break
 			}
-			w.do(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: a.ID, Launches: []*fsmpb.ExecutorLaunch{{Number: n, AgentId: agent, Cores: size, MemMib: 1024 * size}}})
-			w.report(a.ID, n, fsm.TaskRunning)
+			w.do(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: a.ID,
+				Launches: []*fsmpb.ExecutorLaunch{{Number: n, AgentId: agent, Cores: size, MemMib: 1024 * size}}})
+			w.report(a.ID, n, fsmpb.TaskRunning)
 		}
 	}
 	for d := range v.Active {
@@ -245,7 +249,8 @@ func (w *world) launch() {
 	}
 	for d := range v.Waiting {
 		if agent := w.place(d.ID, 1, int64(d.ExecutorCores)); agent != "" && w.wanted[d.ID] >= 0 {
-			w.do(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: d.ID, TaskId: d.ID, AgentId: agent, FrameworkId: "fw-" + d.ID}}})
+			w.do(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: d.ID, TaskId: d.ID, AgentId: agent,
+				FrameworkId: "fw-" + d.ID}}})
 		}
 	}
 }

@@ -1,5 +1,7 @@
 // Package propose writes clients' commands to the replicated log. It retries until the outcome is known, which is safe
 // because each command has a request ID, by which the state machine recognizes a duplicate.
+//
+// If a command needs a command set that the cluster does not support yet, [BlockersOf] tells which members are in the way.
 package propose
 
 import (
@@ -29,7 +31,7 @@ type Log interface {
 // until the outcome is known. It gives up when ctx is done. The error wraps raftstore.ErrOutcomeUnknown if the command
 // may have been applied, or may still be. A rejection by the state machine is not an error, but is reported in the
 // result's Code.
-func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
+func WithRetry(ctx context.Context, log Log, n fsmpb.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	data, err := fsm.Encode(n, s, body)
 	if err != nil {
 		return nil, err
@@ -40,17 +42,17 @@ func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body pro
 		out, err := log.Propose(ctx, data)
 		maybeApplied = maybeApplied || errors.Is(err, raftstore.ErrOutcomeUnknown)
 		if err == nil {
-			result, err = fsm.DecodeResult(out)
+			result, err = fsmpb.DecodeResult(out)
 		}
 		return err
 	})
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", n.Name(), err)
+		return nil, fmt.Errorf("%s: %w", fsm.CommandName(n), err)
 	case maybeApplied && isTransientRejection(result):
 		// This rejection is not final for the request ID, so it says nothing about an attempt that is still in flight.
 		return nil, fmt.Errorf("%s: %w: an earlier attempt may still succeed, and this one was refused: %s",
-			n.Name(), raftstore.ErrOutcomeUnknown, result.Message)
+			fsm.CommandName(n), raftstore.ErrOutcomeUnknown, result.Message)
 	}
 	if maybeApplied && result.FirstTimeMs == s.TimeMs {
 		// The first copy of the request has this call's timestamp, so the repetition was this function's and not the client's.

@@ -54,7 +54,7 @@ func TestAProposalIsRetriedUntilItsOutcomeIsKnown(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := &script{answers: c.answers}
-			r, err := WithRetry(t.Context(), log, fsm.NumberStopApp, fsm.Stamp{RequestID: fsm.RequestID{1}, TimeMs: 1}, &fsmpb.StopApp{AppId: "a"})
+			r, err := WithRetry(t.Context(), log, fsmpb.NumberStopApp, fsm.Stamp{RequestID: fsm.RequestID{1}, TimeMs: 1}, &fsmpb.StopApp{AppId: "a"})
 			if want, isError := c.want.(error); isError {
 				if !errors.Is(err, want) {
 					t.Errorf("Until returned error %v, want %v", err, want)
@@ -76,7 +76,7 @@ func TestAProposalIsRetriedUntilItsOutcomeIsKnown(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err := WithRetry(ctx, &script{answers: []any{fmt.Errorf("x: %w", raftstore.ErrNoLeader)}},
-			fsm.NumberStopApp, fsm.Stamp{}, &fsmpb.StopApp{})
+			fsmpb.NumberStopApp, fsm.Stamp{}, &fsmpb.StopApp{})
 		if !errors.Is(err, raftstore.ErrNoLeader) {
 			t.Errorf("Until with a canceled context returned %v, want ErrNoLeader", err)
 		}
@@ -103,7 +103,7 @@ func (l *lossyLog) WaitLeader(context.Context) error { return nil }
 func TestOnlyAClientsRepetitionIsReportedAsOne(t *testing.T) {
 	log := &lossyLog{state: fsm.New()}
 	for i, want := range []bool{false, true} {
-		r, err := WithRetry(t.Context(), log, fsm.NumberPruneFiles, Stamp(time.Unix(int64(i+1), 0), "prune", "key"), &fsmpb.PruneFiles{})
+		r, err := WithRetry(t.Context(), log, fsmpb.NumberPruneFiles, Stamp(time.Unix(int64(i+1), 0), "prune", "key"), &fsmpb.PruneFiles{})
 		if err != nil || r.RepeatedRequest != want {
 			t.Errorf("request %d: got %v, %v; want repeated = %t", i+1, r, err, want)
 		}

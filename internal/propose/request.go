@@ -2,6 +2,9 @@ package propose
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -25,6 +28,29 @@ type Request struct {
 	Force bool
 	// Trace is set by a handler that needs to know more about the request's command. Optional.
 	Trace *Trace
+}
+
+// MaxKeyLength limits the idempotency key that a user chooses.
+const MaxKeyLength = 255
+
+// CheckKey returns an error unless a user may choose this idempotency key. Its text continues a sentence about the key.
+func CheckKey(key string) error {
+	switch {
+	case len(key) > MaxKeyLength:
+		return fmt.Errorf("must have 1 to %d characters", MaxKeyLength)
+	case strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }):
+		return errors.New("must be printable ASCII")
+	}
+	return nil
+}
+
+// KeyOfUser returns the Request.Key for the idempotency key that a user has chosen. Whoever reuses a key gets the original
+// response, so users must not share keys. A user's name is printable, so the NUL separator is unambiguous.
+func KeyOfUser(user, key string) string {
+	if user == "" || key == "" {
+		return key
+	}
+	return user + "\x00" + key
 }
 
 // Requested completes a reason such as "killed on request" with who asked for it, as in "killed on request of alice (an
@@ -52,7 +78,7 @@ type Trace struct {
 }
 
 // Traced is WithRetry for the command that t traces. t may be nil.
-func Traced(ctx context.Context, t *Trace, log Log, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
+func Traced(ctx context.Context, t *Trace, log Log, n fsmpb.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	if t == nil {
 		return WithRetry(ctx, log, n, s, body)
 	}

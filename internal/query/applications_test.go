@@ -7,7 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestOnlyWebAddressesBecomeLinks(t *testing.T) {
@@ -32,32 +32,32 @@ func TestADriverThatHasEndedLinksToItsHistory(t *testing.T) {
 }
 
 func TestOnlyHostedApplicationsWithItsNumberingBelongToAnAttempt(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	for _, id := range []string{"fw-d-0001", "fw-d-1", "fw-d_0002"} {
-		n.Apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		n.Apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App: &fsmpb.RegisterApp{AppId: id, Spec: []byte("{}"), FrameworkId: id}, FailoverTimeoutMs: 60_000,
 		})
 	}
-	n.Apply(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "embedded", FrameworkId: "fw-d-0003"})
+	n.Apply(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "embedded", FrameworkId: "fw-d-0003"})
 	apps := Applications(n.State.View(), &fsm.Attempt{FrameworkID: "fw-d"})
 	assert.Equal(t, "applications", len(apps), 1)
 	assert.Equal(t, "id", apps[0].ID, "fw-d-0001")
 }
 
 func TestAPreemptionIsReportedWhileItsApplicationLacksTheExecutor(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	n.SetQuota(&fsm.Quota{Queue: "etl", GuaranteedCores: 4})
 	total := func(total int64) {
-		n.Apply(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*fsm.ProfileTotal{{Total: total}}})
+		n.Apply(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*fsm.ProfileTotal{{Total: total}}})
 	}
-	n.Apply(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "app", Spec: []byte("{}")}, FailoverTimeoutMs: 60_000})
-	n.Apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+	n.Apply(fsmpb.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "app", Spec: []byte("{}")}, FailoverTimeoutMs: 60_000})
+	n.Apply(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 		AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"},
 	})
 	total(2)
 	launches := []*fsmpb.ExecutorLaunch{{Number: 0, AgentId: "a", Cores: 1}, {Number: 1, AgentId: "a", Cores: 1}}
-	n.Apply(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "app", Launches: launches})
-	n.Apply(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{
+	n.Apply(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "app", Launches: launches})
+	n.Apply(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{
 		Claims: []*fsm.Claim{{Queue: "etl", DriverId: n.Queue(1, "etl", "")[0]}}, GraceMs: 30_000,
 		Preemptions: []*fsmpb.Preemption{{Executors: []*fsmpb.ExecutorRef{{AppId: "app", Number: 0}}}},
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 )
 
@@ -52,7 +53,7 @@ func Journal(v *fsm.View, isOperator bool) []api.ClusterEvent {
 	events := []api.ClusterEvent{}
 	for e := range v.Journal {
 		out := toAPIEvent(e)
-		if !isOperator && (e.What == fsm.JournalTokenCreated || e.What == fsm.JournalTokenRevoked) {
+		if !isOperator && (e.What == fsmpb.JournalTokenCreated || e.What == fsmpb.JournalTokenRevoked) {
 			out.Subject, out.Change = "", "" // the change names the token's user, which may be another token's name
 		}
 		events = append(events, out)
@@ -78,4 +79,4 @@ func toAPIEvent(e *fsm.ClusterEvent) api.ClusterEvent {
 
 // IsDefaultRetirement reports whether reason is what a retired cluster gives unless it knows of another cause than a rollback. It reads
 // the text, because stored results and the responses of 0.9.0 have no code for that.
-func IsDefaultRetirement(reason string) bool { return reason == fsm.RetiredReason }
+func IsDefaultRetirement(reason string) bool { return reason == fsmpb.RetiredReason }

@@ -5,14 +5,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestOnlyOperatorsSeeTheNamesOfTokens(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	token := &fsm.Token{Name: "ci", Role: string(fsm.RoleRead), User: "ci", Hash: make([]byte, 32), Creator: "ann"}
-	n.Apply(fsm.NumberCreateToken, &fsmpb.CreateToken{Token: token})
-	n.Apply(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalAppStopped, Subject: "nightly"}})
+	n.Apply(fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: token})
+	n.Apply(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalAppStopped, Subject: "nightly"}})
 	for operator, want := range map[bool]string{true: "token created by ann: ci, role read", false: "token created by ann: role read"} {
 		events := Journal(n.State.View(), operator)
 		if len(events) != 2 {

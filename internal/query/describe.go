@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
@@ -30,7 +30,7 @@ func Summary(d *fsm.Driver, r Redactor) api.Summary {
 		Forgotten: d.IsOutcome,
 	}
 	s.RunName, s.RunGeneration = NamedRun(d)
-	if d.State == fsm.DriverQueued && len(failedlaunch.Series(d)) > 0 { // the next launch depends on another agent, not on that time
+	if d.State == fsm.DriverQueued && len(agenthealth.FailedLaunches(d)) > 0 { // the next launch depends on another agent, not on that time
 		s.NextRetryAt = nil
 	}
 	if !d.Run.Detached {
@@ -56,7 +56,7 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	}
 	for _, a := range d.Attempts {
 		reason := ""
-		if a.EndedMs != 0 && isEndReported(a) && fsm.TaskState(a.Last.State) != fsm.TaskFinished {
+		if a.EndedMs != 0 && isEndReported(a) && fsm.TaskState(a.Last.State) != fsmpb.TaskFinished {
 			reason = Redact(describeEnd(a))
 		}
 		out.Attempts = append(out.Attempts, api.Attempt{

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 )
 
 // This file lists drivers, page by page. The state has no index for most filters, so a page normally comes from a scan
@@ -61,7 +61,8 @@ type Page struct {
 // Page returns the page of matching drivers that q.Before or q.After selects, or the newest one if both are 0.
 func (q DriverQuery) Page(v *fsm.View) Page { return q.page(v, scanBudget) }
 
-// stuckStates are the states in which a driver can be stuck.
+// stuckStates are the states that a query for stuck drivers searches by default. A retry that is overdue also has a
+// StuckCriteria.Cause, for webhooks, but lists show it as failing.
 var stuckStates = []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling}
 
 // FindImpossible sets q.Stuck.Impossible for all drivers that can be on q's page. It passes their IDs to ask
@@ -274,7 +275,7 @@ func (q DriverQuery) matchesMainClass(d *fsm.Driver) bool {
 	if q.containsText(d.MainClass) {
 		return true
 	}
-	return strings.Contains(d.MainClass, redact.Mask) && q.Caller.MayChange(d) && q.containsText(Redact(string(specwire.MainClass(d.Spec))))
+	return strings.Contains(d.MainClass, redact.Mask) && q.Caller.MayChange(d) && q.containsText(Redact(string(specpb.MainClass(d.Spec))))
 }
 
 // containsText reports whether s contains q.Text, which must be in lower case, ignoring the case of s.

@@ -9,8 +9,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 // For any requested states, and with any way to look them up, the pages
@@ -22,7 +23,7 @@ func TestPagesByStateListMatchingDriversNewestFirst(t *testing.T) {
 		fsm.DriverFinished, fsm.DriverKilled,
 	}
 	rapid.Check(t, func(rt *rapid.T) {
-		n := statefixture.New()
+		n := fake.NewState()
 		asked := rapid.SliceOfNDistinct(rapid.SampledFrom(states), 1, 3, func(s fsm.DriverState) fsm.DriverState { return s }).Draw(rt, "asked")
 		var want []string
 		for range rapid.IntRange(0, 40).Draw(rt, "drivers") {
@@ -67,7 +68,7 @@ func TestPagesByStateListMatchingDriversNewestFirst(t *testing.T) {
 func TestOldDriversThatAreAliveAreOnTheFirstPage(t *testing.T) {
 	const budget = 50
 	for _, state := range []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling, fsm.DriverRetrying} {
-		n := statefixture.New()
+		n := fake.NewState()
 		var want []string
 		for range 5 {
 			want = append([]string{n.SubmitInState(state)}, want...)
@@ -92,7 +93,7 @@ func ids(p Page) (out []string) {
 // If few drivers match a filter without an index, a page ends early, and its
 // cursor continues there.
 func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	for range 3 {
 		n.SubmitInState(fsm.DriverQueued)
 	}
@@ -115,7 +116,7 @@ func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
 // A page examines only as many drivers as it shows, or as there are in the
 // requested states.
 func TestPagesCostTheSameAtAnySize(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	n.SubmitInState(fsm.DriverLaunching)
 	for i := range 500 {
 		n.SubmitInState([]fsm.DriverState{fsm.DriverKilled, fsm.DriverQueued}[i%2])
@@ -148,7 +149,7 @@ func TestEachFilterCountsAsOne(t *testing.T) {
 }
 
 func TestPagesFromAnIndexFollowTheirCursor(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	all := n.Queue(7, "", "")
 	slices.Reverse(all)
 	v, q := n.State.View(), DriverQuery{Limit: 2}
@@ -169,10 +170,10 @@ func TestEachTextOfADriverIsRedacted(t *testing.T) {
 }
 
 func TestAnImpossibleDriverIsFoundBehindAnyNumberOfOthers(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	policy := fsm.DefaultPolicy()
 	policy.MaxDrivers = 2 * problemScanBudget
-	n.Apply(fsm.NumberSetPolicy, policy)
+	n.Apply(fsmpb.NumberSetPolicy, policy)
 	queued, v := n.Queue(problemScanBudget+2, "", "ann"), n.State.View()
 	oldest, _ := v.Driver(queued[0])
 	for after, want := range map[uint64]string{0: oldest.ID, oldest.Seq: queued[len(queued)-1]} {

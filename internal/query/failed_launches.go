@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
@@ -49,7 +50,7 @@ func MissingUser(v *fsm.View, now time.Time) string {
 }
 
 // LaunchError returns the error that is shown for the agent of a failed attempt.
-func LaunchError(a *fsm.Attempt) string { return fsm.Clip(AttemptFailure(a), maxLaunchError) }
+func LaunchError(a *fsm.Attempt) string { return fsmpb.Clip(AttemptFailure(a), maxLaunchError) }
 
 // FailingAgents returns the agents on which work keeps failing, by host. They include those that are excluded for everybody,
 // and those that have failed a team's trial.

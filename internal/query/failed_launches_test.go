@@ -13,17 +13,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestTheWarningAboutAMissingUserOnlyPointsToAPrivateJob(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	id := n.Queue(1, "finance", "ann")[0]
 	n.Launch(id, 0)
-	n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{
-		TaskId: id, State: int32(fsm.TaskDropped), Reason: 1, HasReason: true, Message: "Failed to chown directory to 'books'",
+	n.Apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{
+		TaskId: id, State: int32(fsmpb.TaskDropped), Reason: 1, HasReason: true, Message: "Failed to chown directory to 'books'",
 	}}})
 	warning := func() string { return MissingUser(n.State.View(), Time(n.State.View().TimeMs())) }
 	assert.Contains(t, warning(), "cannot run tasks as the user 'books'")
@@ -32,31 +31,31 @@ func TestTheWarningAboutAMissingUserOnlyPointsToAPrivateJob(t *testing.T) {
 }
 
 // launches records launches of drivers in a state.
-type launches struct{ *statefixture.Node }
+type launches struct{ *fake.StateNode }
 
 // submit queues a driver with an image, or without one.
 func (n launches) submit(image string) string {
 	spec, _ := proto.Marshal(&specpb.Spec{Properties: []*specpb.KeyValue{{Key: sparkconf.DockerImage.Name, Value: image}}})
-	return n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "finance", User: "ann", Spec: spec}).DriverId
+	return n.Apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "finance", User: "ann", Spec: spec}).DriverId
 }
 
 // launch launches a driver on each agent in turn. It succeeds on those in upper case, and does not start on the others. A "!" ends it.
 func (n launches) launch(id, agents string) {
 	for _, agent := range strings.Split(agents, "") {
 		if agent == "!" {
-			n.Apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+			n.Apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 			return
 		}
 		d, _ := n.State.Driver(id)
 		l := &fsmpb.Launch{DriverId: id, Attempt: d.NextAttempt, TaskId: fsm.TaskID(id, d.NextAttempt), AgentId: strings.ToLower(agent)}
-		n.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}})
-		image, _ := specwire.Property(d.Spec, sparkconf.DockerImage.Name)
-		st := &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskFinished)}
+		n.Apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}})
+		image, _ := specpb.Property(d.Spec, sparkconf.DockerImage.Name)
+		st := &fsm.Status{TaskId: l.TaskId, State: int32(fsmpb.TaskFinished)}
 		if agent == l.AgentId {
-			st = &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskDropped), Reason: 21, HasReason: true}
+			st = &fsm.Status{TaskId: l.TaskId, State: int32(fsmpb.TaskDropped), Reason: 21, HasReason: true}
 			st.Message = fmt.Sprint("no ", string(image), " in try ", l.Attempt)
 		}
-		n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
+		n.Apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
 	}
 }
 
@@ -86,7 +85,7 @@ func TestWhichAgentsCountAsFailing(t *testing.T) {
 		{"a wrong image in many drivers", "x:abab! x:abab! x:abab! x:abab!", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			n := launches{statefixture.New()}
+			n := launches{fake.NewState()}
 			for driver := range strings.FieldsSeq(test.drivers) {
 				image, agents, _ := strings.Cut(driver, ":")
 				n.launch(n.submit(image), agents)
@@ -101,7 +100,7 @@ func TestWhichAgentsCountAsFailing(t *testing.T) {
 }
 
 func TestAFailingAgentShowsItsLastErrorForAnHourUnlessThatIsPrivate(t *testing.T) {
-	n := launches{statefixture.New()}
+	n := launches{fake.NewState()}
 	var id string
 	for range 3 {
 		id = n.submit("x")
@@ -114,9 +113,9 @@ func TestAFailingAgentShowsItsLastErrorForAnHourUnlessThatIsPrivate(t *testing.T
 }
 
 func TestAnExclusionOnlyPointsToAPrivateJobAfterItsFailuresAreForgotten(t *testing.T) {
-	n := launches{statefixture.New()}
+	n := launches{fake.NewState()}
 	x := &fsm.AgentExclusion{AgentId: "a", UntilMs: 1, Reason: "no payroll.jar", Job: "d-1", Queue: "finance"}
-	n.Apply(fsm.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: x})
+	n.Apply(fsmpb.NumberChangeAgentExclusion, &fsmpb.ChangeAgentExclusion{Next: x})
 	assert.Equal(t, "the error", n.failing(0)[0].LastError, x.Reason)
 	n.SetQuota(&fsm.Quota{Queue: "finance", AllowedUsers: []string{"ann"}, Private: true})
 	assert.Equal(t, "the error", n.failing(0)[0].LastError, "for the cause, see d-1 in queue 'finance'")

@@ -9,7 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
@@ -28,7 +28,7 @@ func Reason(d *fsm.Driver) string {
 	if d.AwaitsAgent() {
 		return Redact(silenceReason(d))
 	}
-	if failed := failedlaunch.Series(d); d.TimedOut && len(failed) > 0 {
+	if failed := agenthealth.FailedLaunches(d); d.TimedOut && len(failed) > 0 {
 		return Redact(d.Reason + "; an earlier launch had failed: " + AttemptFailure(failed[0]))
 	}
 	failed := d.State == fsm.DriverFailed || d.State == fsm.DriverRetrying || d.State == fsm.DriverLost
@@ -55,7 +55,7 @@ func cutMesosMessage(d *fsm.Driver, a *fsm.Attempt) (before string, fromMesos bo
 func otherLaunchErrors(d *fsm.Driver) (text string) {
 	if last := d.Current(); taskfault.LaunchFailed(last.Last, last.StartedMs != 0) {
 		seen := map[string]bool{NormalizeCause(AttemptFailure(last)): true}
-		for _, a := range failedlaunch.Series(d) {
+		for _, a := range agenthealth.FailedLaunches(d) {
 			if cause := NormalizeCause(AttemptFailure(a)); !seen[cause] {
 				seen[cause] = true
 				text += "; before that, on " + cmp.Or(a.AgentHost, a.AgentID) + ": " + AttemptFailure(a)

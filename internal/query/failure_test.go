@@ -78,9 +78,9 @@ func TestFailuresWithTheSameCauseAreAlike(t *testing.T) {
 // A driver that has been started again still has its cause.
 func TestADriverKeepsTheCauseOfItsLastFailure(t *testing.T) {
 	lost := func(host string) *fsm.Attempt {
-		return &fsm.Attempt{TaskID: "d-1", AgentHost: host, Last: &fsm.Status{State: int32(fsm.TaskFailed), Message: "bad disk on " + host}}
+		return &fsm.Attempt{TaskID: "d-1", AgentHost: host, Last: &fsm.Status{State: int32(fsmpb.TaskFailed), Message: "bad disk on " + host}}
 	}
-	running := &fsm.Attempt{Last: &fsm.Status{State: int32(fsm.TaskRunning)}}
+	running := &fsm.Attempt{Last: &fsm.Status{State: int32(fsmpb.TaskRunning)}}
 	for name, c := range map[string]struct {
 		d    fsm.Driver
 		want string
@@ -88,7 +88,8 @@ func TestADriverKeepsTheCauseOfItsLastFailure(t *testing.T) {
 		"waits for a retry": {fsm.Driver{State: fsm.DriverRetrying, Attempts: []*fsm.Attempt{lost("a.example")}}, "bad disk on …"},
 		"gave up":           {fsm.Driver{State: fsm.DriverFailed, Reason: "gave up after 3 retries: bad disk on b.example", Attempts: []*fsm.Attempt{lost("b.example")}}, "bad disk on …"},
 		"runs again":        {fsm.Driver{State: fsm.DriverRunning, Retries: 1, Attempts: []*fsm.Attempt{lost("a.example"), running}}, "bad disk on …"},
-		"a lost agent":      {fsm.Driver{State: fsm.DriverLost, Attempts: []*fsm.Attempt{{AgentHost: "alpha", Last: &fsm.Status{State: int32(fsm.TaskUnknown)}}}}, "Mesos no longer knows the task or its agent …"},
+		"a lost agent": {fsm.Driver{State: fsm.DriverLost, Attempts: []*fsm.Attempt{{AgentHost: "alpha",
+			Last: &fsm.Status{State: int32(fsmpb.TaskUnknown)}}}}, "Mesos no longer knows the task or its agent …"},
 		"no failure":        {fsm.Driver{State: fsm.DriverRunning, Attempts: []*fsm.Attempt{lost("a.example"), running}}, ""},
 		"killed":            {fsm.Driver{State: fsm.DriverKilled, Reason: "killed on request", Attempts: []*fsm.Attempt{lost("a.example")}}, ""},
 		"refused by Mesos":  {fsm.Driver{State: fsm.DriverError, Reason: "needs 3 ports"}, "needs … ports"},
@@ -104,7 +105,7 @@ func TestARebootIsNotBlamedOnTheDriversOutput(t *testing.T) {
 	const executorTerminated = 1
 	status, driverError := endMessages(&fsm.Attempt{
 		AgentHost: "h1", StartedMs: 1, Failure: &fsmpb.Failure{Reason: "some warning"},
-		Last: &fsm.Status{State: int32(fsm.TaskFailed), HasReason: true, Reason: executorTerminated,
+		Last: &fsm.Status{State: int32(fsmpb.TaskFailed), HasReason: true, Reason: executorTerminated,
 			Message: "Abnormal executor termination: unknown container"},
 	})
 	assert.Contains(t, status, "agent h1 rebooted")

@@ -26,13 +26,12 @@ func DescribeGuarantee(v *fsm.View, id string) string {
 	hasRoom := len(c.Rooms) > 0
 	roomIsFree := hasRoom && c.FreeMs != 0
 	hasPreempted := len(c.Others) > 0 // Others describes the places where executors were preempted for the claim
-	nothingInTheWay := c.Problem == "" && !hasPreempted
 	lostToOtherFramework := c.LostMs != 0
 	switch {
-	case roomIsFree, nothingInTheWay:
-		return "room is claimed for it under " + guarantee
-	case hasPreempted && hasRoom && !lostToOtherFramework:
+	case hasPreempted && hasRoom && !roomIsFree && !lostToOtherFramework:
 		return "executors were preempted for it under " + guarantee
+	case roomIsFree, c.Problem == "":
+		return "room is claimed for it under " + guarantee
 	}
 	return "nothing is preempted for it under " + guarantee + ", because " + c.Problem
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 )
 
 // A list that is given a period also searches the history: the outcomes of jobs whose full records have been deleted. If even some
@@ -19,7 +19,7 @@ import (
 // ParsePeriod parses the URL parameters since and until. Each is a time in RFC 3339 format, Unix milliseconds, or a date in zone.
 // The period includes all of a date.
 func ParsePeriod(v url.Values, zone *time.Location) (fsm.Period, error) {
-	var ends [2]period.End
+	var ends [2]units.PeriodEnd
 	for i, name := range []string{"since", "until"} {
 		text := v.Get(name)
 		if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -28,7 +28,7 @@ func ParsePeriod(v url.Values, zone *time.Location) (fsm.Period, error) {
 			return fsm.Period{}, fmt.Errorf("%s must be a time such as 2026-01-31T12:00:00Z, a date, or milliseconds since 1970", name)
 		}
 	}
-	since, until := period.HalfOpen(ends[0], ends[1], zone)
+	since, until := units.HalfOpenPeriod(ends[0], ends[1], zone)
 	var p fsm.Period
 	if !since.IsZero() {
 		p.SinceMs = max(since.UnixMilli(), 1) // 0 would mean that no period is given

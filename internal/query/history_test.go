@@ -16,29 +16,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 // withHistory returns a node on which count jobs have ended. Every twentieth has failed.
-func withHistory(count int, historyMiB int32) *statefixture.Node {
-	n, policy := statefixture.New(), fsm.DefaultPolicy()
+func withHistory(count int, historyMiB int32) *fake.StateNode {
+	n, policy := fake.NewState(), fsm.DefaultPolicy()
 	policy.HistoryDays, policy.HistoryMib = 365, historyMiB
 	policy.DedupWindow = 10
-	n.Apply(fsm.NumberSetPolicy, policy)
+	n.Apply(fsmpb.NumberSetPolicy, policy)
 	for i := range count {
-		id := n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+		id := n.Apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 			IdPrefix: "driver-20261231120000-", Name: fmt.Sprint("load-orders-into-the-warehouse-", i), MainClass: "com.example.etl.LoadOrders",
 			User: "airflow", Queue: "etl", Cores: 1, MemMib: 1408, Spec: make([]byte, 2000),
 			Labels: []byte(LabelsToKeep(fmt.Sprint("team:etl,dag:orders", i%1000))),
 		}).DriverId
-		n.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+		n.Apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
 			{DriverId: id, TaskId: id, AgentId: "8c1f5a52-3d0e-4c7b-9a41-6f2b7d9e0c13-S117", AgentHost: "agent117.example.com"},
 		}})
-		status := &fsm.Status{TaskId: id, State: int32(fsm.TaskFinished)}
+		status := &fsm.Status{TaskId: id, State: int32(fsmpb.TaskFinished)}
 		if i%20 == 0 {
-			status.State, status.Message = int32(fsm.TaskFailed), "Command exited with status 1"
+			status.State, status.Message = int32(fsmpb.TaskFailed), "Command exited with status 1"
 		}
-		n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{status}})
+		n.Apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{status}})
 	}
 	return n
 }
@@ -111,12 +111,12 @@ func TestOnlyRedactedLabelsThatFitAreKept(t *testing.T) {
 
 func TestThePagesOfApplicationsHaveEachOnce(t *testing.T) {
 	const count = maxAppOutcomes + 250
-	n := statefixture.New()
+	n := fake.NewState()
 	for i := range count {
-		id := n.Apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		id := n.Apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App: &fsmpb.RegisterApp{}, IdPrefix: "app-", FailoverTimeoutMs: 1000, Summary: &fsmpb.AppSummary{Name: strconv.Itoa(i)},
 		}).AppId
-		n.Apply(fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
+		n.Apply(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
 	}
 	v, seen := n.State.View(), map[string]int{}
 	for q, more := (AppQuery{Period: fsm.Period{SinceMs: 1}}), true; more; {
@@ -185,9 +185,9 @@ func BenchmarkHistory(b *testing.B) {
 }
 
 // endWith applies a submission, kills its driver, and pushes its record out.
-func endWith(n *statefixture.Node, c *fsmpb.SubmitDriver) {
-	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10})
-	n.Apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.Apply(fsm.NumberSubmitDriver, c).DriverId})
+func endWith(n *fake.StateNode, c *fsmpb.SubmitDriver) {
+	n.Apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10})
+	n.Apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.Apply(fsmpb.NumberSubmitDriver, c).DriverId})
 	n.SubmitInState(fsm.DriverKilled)
 }
 
@@ -212,7 +212,7 @@ func TestASearchForLabelsSaysIfOutcomesLackThem(t *testing.T) {
 	}
 	const propertiesField = 6
 	spec := field(nil, propertiesField, string(field(field(nil, 1, LabelsKey), 2, "team:etl")))
-	n := statefixture.New()
+	n := fake.NewState()
 	isComplete := func(parameters string) bool {
 		return assert.Must(ParseDriverQuery(assert.Must(url.ParseQuery(parameters)))).CompleteSince(n.State.View()) == nil
 	}

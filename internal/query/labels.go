@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -15,7 +15,7 @@ import (
 // lacks the submission, and has the result of LabelsToKeep instead.
 
 // LabelsKey is the property with the labels of a driver's task.
-const LabelsKey = specwire.LabelsProperty
+const LabelsKey = specpb.LabelsProperty
 
 // Labels returns the redacted labels of a driver's task, each as key:value. r may be nil.
 func Labels(d *fsm.Driver, r Redactor) []string {
@@ -61,7 +61,7 @@ func unredactedLabelsIn(value string) (labels []string) {
 	return labels
 }
 
-// splitLabels splits the labels of a filter, which use the same syntax as LabelsKey.
+// splitLabels splits the labels of a filter or of an outcome, which use the same syntax as LabelsKey.
 func splitLabels(list string) (labels []string) {
 	const escapedComma = "\x00" // stands in for an escaped comma during the split
 	for l := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, escapedComma), ",") {
@@ -122,6 +122,6 @@ func labelsProperty(d *fsm.Driver) []byte {
 	if !bytes.Contains(d.Spec, []byte(LabelsKey)) {
 		return nil
 	}
-	value, _ := specwire.Property(d.Spec, LabelsKey)
+	value, _ := specpb.Property(d.Spec, LabelsKey)
 	return value
 }

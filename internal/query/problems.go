@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 )
 
 // This file finds the drivers that need an operator's attention: those that are failing, and those that are stuck
@@ -125,7 +125,7 @@ func (c StuckCriteria) Cause(v *fsm.View, d *fsm.Driver) string {
 
 // killGrace returns how long a driver may take to end after SIGTERM.
 func (c StuckCriteria) killGrace(d *fsm.Driver) time.Duration {
-	value, _ := specwire.Property(d.Spec, sparkconf.KillGracePeriod.Name)
+	value, _ := specpb.Property(d.Spec, sparkconf.KillGracePeriod.Name)
 	if grace, ok := sparkconf.KillGracePeriod.Parse(string(value)); ok {
 		return grace
 	}

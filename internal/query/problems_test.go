@@ -9,18 +9,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 // A failed driver is listed at once, and for an hour. A waiting one is listed only when it has waited too long.
 func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	of := make(map[fsm.DriverState]string)
 	for _, s := range []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling, fsm.DriverRetrying, fsm.DriverFinished, fsm.DriverKilled} {
 		of[s] = n.SubmitInState(s)
 	}
 	failed := n.SubmitInState(fsm.DriverQueued)
-	n.Launch(failed, fsm.TaskFailed)
+	n.Launch(failed, fsmpb.TaskFailed)
 	now := n.State.View().TimeMs()
 	for _, tc := range []struct {
 		after          time.Duration
@@ -64,13 +64,13 @@ func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 }
 
 func TestADriverThatWasJustRestartedIsStillFailing(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	id := n.SubmitInState(fsm.DriverRetrying)
 	task := fsm.TaskID(id, 1)
-	n.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{
+	n.Apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{
 		Launches: []*fsmpb.Launch{{DriverId: id, Attempt: 1, TaskId: task, AgentId: "a", FrameworkId: "f"}},
 	})
-	n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(fsm.TaskRunning)}}})
+	n.Apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(fsmpb.TaskRunning)}}})
 	v := n.State.View()
 	for after, want := range map[time.Duration]int{0: 1, 2 * launchTimeout: 0} {
 		assert.Equal(t, fmt.Sprint("failing after ", after),
@@ -79,7 +79,7 @@ func TestADriverThatWasJustRestartedIsStillFailing(t *testing.T) {
 }
 
 func TestAnOutdatedListOfImpossibleDriversAddsNone(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	launching, queued := n.SubmitInState(fsm.DriverLaunching), n.SubmitInState(fsm.DriverQueued)
 	v := n.State.View()
 	c := StuckCriteria{

@@ -79,7 +79,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		}
 	}
 	for name, d := range firstWaiting {
-		getOrAdd(name, d.Priority).WaitingSince = OptionalTime(d.WaitingSince())
+		getOrAdd(name, d.Priority).WaitingSince = OptionalTime(waitStartMs(d))
 	}
 	for d := range v.Retrying {
 		getOrAdd(Queue(d), d.Priority).Retrying++
@@ -109,6 +109,10 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 	})
 	return out
 }
+
+// waitStartMs returns the time of day at which a queued driver began to wait. fsm.Driver.WaitingSince cannot be shown,
+// because it is in log time, which falls behind whenever all nodes are down.
+func waitStartMs(d *fsm.Driver) int64 { return max(d.ChangedMs, d.NotBeforeMs) }
 
 // launchesBefore reports whether a precedes b in launch order: by descending priority, and then in order of acceptance.
 func launchesBefore(a, b *fsm.Driver) bool {

@@ -57,7 +57,7 @@ func Usage(v *fsm.View) []api.Usage {
 		tallyOf(a).used = used
 	}
 	for first, size := range v.Groups {
-		sinceMs := first.WaitingSince()
+		sinceMs := waitStartMs(first)
 		byQueue.get(Queue(first)).addWaiting(size, sinceMs)
 		if first.User != "" {
 			byUser.get(first.User).addWaiting(size, sinceMs)

@@ -14,18 +14,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestUsageSaysWhoHoldsWhatAndWhoWaits(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	n.SetQuota(&fsm.Quota{User: fsm.AnyUser, TotalCores: 2})
 	n.SetQuota(&fsm.Quota{User: "bob", Running: 9})
 	n.SetQuota(&fsm.Quota{Queue: "etl", Paused: true, Note: "new disks"})
 	ann := n.Queue(5, "", "ann")
-	n.Launch(ann[0], fsm.TaskRunning)
+	n.Launch(ann[0], fsmpb.TaskRunning)
 	n.Queue(2, "etl", "bob")
-	n.Launch(n.Queue(1, "removed", "")[0], fsm.TaskRunning)
+	n.Launch(n.Queue(1, "removed", "")[0], fsmpb.TaskRunning)
 	v := n.State.View()
 	byDefault := &api.Quota{User: "*", TotalCores: 2}
 	got := Usage(v)
@@ -55,8 +55,8 @@ func TestUsageSaysWhoHoldsWhatAndWhoWaits(t *testing.T) {
 }
 
 func TestPausedDriversAreNotStuckAndHideNoOthers(t *testing.T) {
-	n := statefixture.New()
-	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 10_000, RetainedDrivers: 10, RetryWaitMaxS: 60, DedupWindow: 10})
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 10_000, RetainedDrivers: 10, RetryWaitMaxS: 60, DedupWindow: 10})
 	n.SetQuota(&fsm.Quota{Queue: "etl", Paused: true})
 	n.SetQuota(&fsm.Quota{User: "ann", Paused: true})
 	want := n.Queue(1, "", "bob")
@@ -98,17 +98,17 @@ func naiveUsage(v *fsm.View, a fsm.Account) api.Usage {
 }
 
 func TestUsageAddsUpTheDriversOfEachAccount(t *testing.T) {
-	random, n := rand.New(rand.NewPCG(1, 2)), statefixture.New()
+	random, n := rand.New(rand.NewPCG(1, 2)), fake.NewState()
 	oneOf := func(names ...string) string { return names[random.IntN(len(names))] }
 	n.SetQuota(&fsm.Quota{User: "bob", Running: 40})
 	n.SetQuota(&fsm.Quota{Queue: "etl", Cores: 60})
 	accounts := []fsm.Account{{Queue: "bob"}, {Queue: "default"}, {Queue: "etl"}, {User: "ann"}, {User: "bob"}}
 	for range 200 {
-		id := n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+		id := n.Apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 			IdPrefix: "d-", Queue: oneOf("", "bob", "etl"), User: oneOf("", "ann", "bob"), Cores: float64(1 + random.IntN(3)), MemMib: 1024,
 		}).DriverId
 		if random.IntN(6) == 0 {
-			n.Launch(id, fsm.TaskRunning)
+			n.Launch(id, fsmpb.TaskRunning)
 		}
 		v := n.State.View()
 		var want []api.Usage
@@ -125,11 +125,11 @@ func TestUsageAddsUpTheDriversOfEachAccount(t *testing.T) {
 
 func TestUsageAllocatesNothingForEachSizeOfDriver(t *testing.T) {
 	allocations := func(sizes int) float64 {
-		n := statefixture.New()
+		n := fake.NewState()
 		n.SetQuota(&fsm.Quota{User: fsm.AnyUser, Running: 2})
 		n.SetQuota(&fsm.Quota{Queue: "default", Cores: 1})
 		for i := range sizes {
-			n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, MemMib: int64(1024 + i)})
+			n.Apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, MemMib: int64(1024 + i)})
 		}
 		return testing.AllocsPerRun(2, func() {
 			v := n.State.View()
@@ -142,7 +142,7 @@ func TestUsageAllocatesNothingForEachSizeOfDriver(t *testing.T) {
 }
 
 func TestALimitOnMemoryIsExplained(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	q, etl := &fsm.Quota{Queue: "etl", TotalMemMib: 4096, GuaranteedMemMib: 4096}, fsm.Account{Queue: "etl"}
 	n.SetQuota(q)
 	assert.Contains(t, ExplainOverLimit(etl.String(), q, fsm.UsageOf(1, 3072), fsm.UsageOf(1, 2048), "it"),
@@ -171,13 +171,13 @@ func TestAHigherPriorityLaunchesFirst(t *testing.T) {
 }
 
 func TestAFullQueueSaysWhichDriversCount(t *testing.T) {
-	n := statefixture.New()
+	n := fake.NewState()
 	n.SubmitInState(fsm.DriverRunning)
-	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, MaxDriversCountsLaunched: true, RetryWaitMaxS: 60, DedupWindow: 10})
+	n.Apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, MaxDriversCountsLaunched: true, RetryWaitMaxS: 60, DedupWindow: 10})
 	assert.Contains(t, ExplainQueueFull(n.State.View()), "1 driver launched")
-	n = statefixture.New()
+	n = fake.NewState()
 	n.SetQuota(&fsm.Quota{Queue: "etl", GuaranteedMemMib: 1024})
 	n.Queue(1, "", "")
-	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, RetryWaitMaxS: 60, DedupWindow: 10})
+	n.Apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, RetryWaitMaxS: 60, DedupWindow: 10})
 	assert.Contains(t, ExplainQueueFull(n.State.View()), "1 driver waiting", "an allowance of its own")
 }

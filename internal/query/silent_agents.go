@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -14,7 +15,7 @@ func SilentAgent(d *fsm.Driver) string {
 	if a.AgentID == "" { // Mesos does not say where the task is
 		return "from before the restore, which is unreachable"
 	}
-	if fsm.TaskState(a.Last.State) == fsm.TaskUnknown {
+	if fsm.TaskState(a.Last.State) == fsmpb.TaskUnknown {
 		return cmp.Or(a.AgentHost, a.AgentID) + ", which Mesos does not know"
 	}
 	return cmp.Or(a.AgentHost, a.AgentID) + ", which is unreachable"

@@ -6,11 +6,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 
@@ -23,9 +22,9 @@ func TestAMessageAboutAnUploadNamesThatFile(t *testing.T) {
 	assert.NoError(t, err)
 	missing, _ := MissingFileOf("no "+uploadref.Prefix+second.SHA256, spec)
 	assert.Equal(t, "the missing file", missing.Name, "second")
-	n := statefixture.New()
-	n.Apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: second.SHA256}})
+	n := fake.NewState()
+	n.Apply(fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: second.SHA256}})
 	f, _ := n.State.View().File(second.SHA256, "")
-	n.Apply(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, UsedMs: f.UsedMs, Offline: true}}})
+	n.Apply(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, UsedMs: f.UsedMs, Offline: true}}})
 	assert.Contains(t, DescribeOfflineFile(n.State.View(), "", spec, []string{first.SHA256, second.SHA256}), second.String())
 }

@@ -24,30 +24,30 @@ type usageSite struct {
 
 func newUsageSite(begin time.Time) *usageSite {
 	s := &usageSite{state: fsm.New(), now: begin}
-	s.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	s.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	return s
 }
 
-func (s *usageSite) apply(number fsm.Number, body proto.Message) *fsmpb.Result {
+func (s *usageSite) apply(number fsmpb.Number, body proto.Message) *fsmpb.Result {
 	s.index++
 	stamp := fsm.Stamp{TimeMs: s.now.UnixMilli()}
 	binary.BigEndian.PutUint64(stamp.RequestID[:], s.index)
 	entry := fsm.StampClock(assert.Must(fsm.Encode(number, stamp, body)), stamp.TimeMs, fsm.CommandVersion)
-	r := assert.Must(fsm.DecodeResult(s.state.Apply(s.index, entry)))
+	r := assert.Must(fsmpb.DecodeResult(s.state.Apply(s.index, entry)))
 	return assert.Must(r, fsm.ResultError(r))
 }
 
 // start launches a driver with 2 cores and 4 GiB. Without a secret, it lacks the plug-in.
 func (s *usageSite) start(queue, user, secret string) string {
-	id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue, User: user, Cores: 2, MemMib: 4096}).DriverId
-	s.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, SecretHash: []byte(secret)}}})
+	id := s.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue, User: user, Cores: 2, MemMib: 4096}).DriverId
+	s.apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, SecretHash: []byte(secret)}}})
 	return id
 }
 
 func (s *usageSite) run(queue, user string, d time.Duration) {
 	id := s.start(queue, user, "secret")
 	s.now = s.now.Add(d)
-	s.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(fsm.TaskFinished)}}})
+	s.apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(fsmpb.TaskFinished)}}})
 }
 
 func (s *usageSite) report(q api.UsageQuery) *api.UsageReport {
@@ -110,7 +110,7 @@ func TestAReportOfUsageSaysWhatItLacks(t *testing.T) {
 	wantMissing(api.UsageQuery{Month: "2026-04"}, "restore")
 	wantMissing(api.UsageQuery{Month: "2026-02"})
 
-	s.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", Private: true, AllowedUsers: []string{"ann"}}})
+	s.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", Private: true, AllowedUsers: []string{"ann"}}})
 	r := assert.Must(UsageReport(s.state.View().SeenBy("eve", fsm.RoleRead), api.UsageQuery{Month: "2026-02"}, s.now))
 	assert.Elements(t, "what an outsider's report lacks", missingKinds(r), []string{"private"})
 	assert.Equal(t, "the jobs in an outsider's report", r.Total.Jobs, 1)

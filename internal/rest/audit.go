@@ -15,7 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/auditlog"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/fetch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
@@ -42,7 +42,7 @@ func (x *exchange) audit() {
 		}
 		x.srv.auditBacklog.add(1)
 		defer x.srv.auditBacklog.add(-1)
-		x.writeAudit(auditlog.Change, x.r.Method+" "+x.route.path, x.auditTarget(), x.auditOutcome(), x.status)
+		x.writeAudit(logging.AuditChange, x.r.Method+" "+x.route.path, x.auditTarget(), x.auditOutcome(), x.status)
 	case x.isDownload(): // a download that has begun was logged by auditDownload
 		x.audited = true
 		x.auditAccess(x.srv.access.refusedDownloads, notExecuted, x.status)
@@ -203,7 +203,7 @@ func (x *exchange) auditAccess(limiter *auditLimiter, outcome api.Outcome, statu
 	if x.route.download && (uploadref.ValidSHA256(x.target) || x.target == fetch.BundleID) {
 		target = x.target
 	}
-	x.writeAudit(auditlog.Access, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limiter.kind))
+	x.writeAudit(logging.AuditAccess, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limiter.kind))
 }
 
 // accessAudit holds the rate limiters for the audit lines of requests that change nothing. Each kind of line has its
@@ -269,7 +269,7 @@ func (l *auditLimiter) summarize() {
 		l.summary = nil
 	}
 	if l.omitted > 0 {
-		l.log.Info(auditlog.Access, "kind", "omitted", "of", l.kind, "lines", l.omitted)
+		l.log.Info(logging.AuditAccess, "kind", "omitted", "of", l.kind, "lines", l.omitted)
 		l.omitted = 0
 	}
 }

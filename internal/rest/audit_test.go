@@ -16,10 +16,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/auditlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestEachChangeIsInTheAuditLogWithoutSecrets(t *testing.T) {
@@ -28,7 +28,7 @@ func TestEachChangeIsInTheAuditLogWithoutSecrets(t *testing.T) {
 	n := newNode()
 	secret, err := n.CreateToken(t.Context(), &fsm.Token{Name: "ci", User: "ann", Role: "submit"}, 0)
 	assert.NoError(t, err)
-	var out logbuffer.Buffer
+	var out testutil.LogBuffer
 	s, err := New(cfg, n, slog.New(slog.NewTextHandler(&out, nil)), nil)
 	assert.NoError(t, err)
 	defer s.Close()
@@ -86,7 +86,7 @@ func (w watchedResponse) WriteHeader(status int) {
 
 // A response that is larger than net/http's buffer reaches the client before the handler returns.
 func TestTheAuditLineIsWrittenBeforeTheResponse(t *testing.T) {
-	var out logbuffer.Buffer
+	var out testutil.LogBuffer
 	s, err := New(testConfig(), newNode(), slog.New(slog.NewTextHandler(&out, nil)), nil)
 	assert.NoError(t, err)
 	defer s.Close()
@@ -99,7 +99,7 @@ func TestTheAuditLineIsWrittenBeforeTheResponse(t *testing.T) {
 }
 
 func TestABackupIsInTheAuditLog(t *testing.T) {
-	out := new(logbuffer.Buffer)
+	out := new(testutil.LogBuffer)
 	cfg := testConfig()
 	cfg.Admin = &adminNode{text: "archive"}
 	s, err := New(cfg, newNode(), slog.New(slog.NewTextHandler(out, nil)), nil)
@@ -110,7 +110,7 @@ func TestABackupIsInTheAuditLog(t *testing.T) {
 }
 
 func TestTheAuditLineOfAQuotaNamesItsQueueOrUser(t *testing.T) {
-	var out logbuffer.Buffer
+	var out testutil.LogBuffer
 	s, err := New(testConfig(), newNode(), slog.New(slog.NewTextHandler(&out, nil)), nil)
 	assert.NoError(t, err)
 	defer s.Close()
@@ -121,11 +121,11 @@ func TestTheAuditLineOfAQuotaNamesItsQueueOrUser(t *testing.T) {
 }
 
 // auditedServer has the token annsToken, which belongs to root.
-func auditedServer(t *testing.T, n *node, authReads bool) (*Server, *logbuffer.Buffer) {
+func auditedServer(t *testing.T, n *node, authReads bool) (*Server, *testutil.LogBuffer) {
 	t.Helper()
 	cfg := testConfig()
 	cfg.Auth.TokenFile, cfg.Auth.AnonymousReads = tokenFile(t, "root:"+annsToken), !authReads
-	out := new(logbuffer.Buffer)
+	out := new(testutil.LogBuffer)
 	s, err := New(cfg, n, slog.New(slog.NewTextHandler(out, nil)), nil)
 	assert.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
@@ -133,7 +133,7 @@ func auditedServer(t *testing.T, n *node, authReads bool) (*Server, *logbuffer.B
 }
 
 // auditOf returns the audit lines that a function causes, from their message on.
-func auditOf(out *logbuffer.Buffer, f func()) string {
+func auditOf(out *testutil.LogBuffer, f func()) string {
 	before := len(out.String())
 	f()
 	return strings.TrimSpace(regexp.MustCompile(`(?m)^.*? msg=`).ReplaceAllString(out.String()[before:], ""))
@@ -272,7 +272,7 @@ type blockedAuditLog struct {
 }
 
 func (l blockedAuditLog) Handle(ctx context.Context, r slog.Record) error {
-	if r.Message == auditlog.Change {
+	if r.Message == logging.AuditChange {
 		<-l.resumed
 	}
 	return l.Handler.Handle(ctx, r)
@@ -280,7 +280,7 @@ func (l blockedAuditLog) Handle(ctx context.Context, r slog.Record) error {
 
 func TestChangesThatWaitForTheLogAreLimitedAndLeaveRoomForReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var out logbuffer.Buffer
+		var out testutil.LogBuffer
 		log := blockedAuditLog{slog.NewTextHandler(&out, nil), make(chan struct{})}
 		n, cfg := newNode(), testConfig()
 		cfg.Limits.MaxInFlight = 4
@@ -329,4 +329,21 @@ func TestTheResponseToAChangeHoldsASlot(t *testing.T) {
 	w := watchedResponse{httptest.NewRecorder(), func() { held = s.inFlight.InUse() }}
 	s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/submissions/create", strings.NewReader(minimal)))
 	assert.Equal(t, "slots in use", held, 1)
+}
+
+func TestADryRunIsNotRecordedAsAChange(t *testing.T) {
+	const period = `"from":"2023-01-01T00:00:00Z","to":"2023-01-01T02:00:00Z"`
+	for path, fields := range map[string]string{importPath: `"frameworkId":"fw"`, "/v1/schedules/s/backfill": period} {
+		for dryRun, outcome := range map[string]string{"true": "outcome=not_executed", "false": "outcome=done"} {
+			n := &importing{node: newNode()}
+			n.scheduleOf(t, "")
+			var out testutil.LogBuffer
+			s, err := New(testConfig(), n, slog.New(slog.NewTextHandler(&out, nil)), nil)
+			assert.NoError(t, err)
+			t.Cleanup(func() { s.Close() })
+			do(s, "POST", path, `{`+fields+`,"dryRun":`+dryRun+`}`)
+			assert.Equal(t, "events in the journal after "+path+" with dryRun "+dryRun, n.events > 0, path == importPath && dryRun == "false")
+			assert.Contains(t, out.String(), outcome+" status=20")
+		}
+	}
 }

@@ -16,12 +16,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -33,9 +33,9 @@ import (
 // authenticator decides whether a request is allowed, and identifies the user.
 type authenticator struct {
 	cfg           Config
-	required      bool              // a token file or a client CA is configured; otherwise, every client that checkPeer admits is an operator
-	tokens        *tokenfile.Tokens // nil without a token file
-	metricsTokens *tokenfile.Tokens // accepted only for metricsRoute; may be nil
+	required      bool             // a token file or a client CA is configured; otherwise, every client that checkPeer admits is an operator
+	tokens        *textfile.Tokens // nil without a token file
+	metricsTokens *textfile.Tokens // accepted only for metricsRoute; may be nil
 }
 
 // newAuthenticator returns the authenticator for cfg, and loads its token files.
@@ -43,15 +43,15 @@ func newAuthenticator(cfg Config, log *slog.Logger) (*authenticator, error) {
 	tokens, err := loadTokens(cfg.Auth.TokenFile, log)
 	metricsTokens, metricsErr := loadTokens(cfg.Auth.MetricsTokenFile, log)
 	return &authenticator{cfg: cfg, required: cfg.Authenticates(), tokens: tokens, metricsTokens: metricsTokens},
-		errors.Join(setting.Blame(err, "auth-tokens"), setting.Blame(metricsErr, sparkconf.MetricsTokenFile.Name))
+		errors.Join(console.BlameSettings(err, "auth-tokens"), console.BlameSettings(metricsErr, sparkconf.MetricsTokenFile.Name))
 }
 
 // loadTokens loads a token file. It returns nil if path is empty.
-func loadTokens(path string, log *slog.Logger) (tokens *tokenfile.Tokens, err error) {
+func loadTokens(path string, log *slog.Logger) (tokens *textfile.Tokens, err error) {
 	if path == "" {
 		return nil, nil
 	}
-	if tokens, err = tokenfile.Load(path, log); err != nil {
+	if tokens, err = textfile.LoadTokens(path, log); err != nil {
 		return nil, fmt.Errorf("rest: %w", err)
 	}
 	return tokens, nil

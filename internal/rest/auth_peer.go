@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // Without authentication, every client is an operator. So unless AuthConfig.AllowUnauthenticated is set, a server listens only
 // on loopback, and there it serves only the Unix users who could read its data anyway: its own, and root.
 
-// peerKey is the context key of a connection's func() error, which returns the result of peeruser.Check.
+// peerKey is the context key of a connection's func() error, which returns the result of netutil.CheckPeerUser.
 type peerKey struct{}
 
 // servesOwnUser reports whether the server is only for its own Unix user and root.
@@ -27,7 +27,7 @@ func (a *authenticator) withPeer(ctx context.Context, c net.Conn) context.Contex
 	if encrypted, ok := c.(*tls.Conn); ok {
 		c = encrypted.NetConn()
 	}
-	return context.WithValue(ctx, peerKey{}, sync.OnceValue(func() error { return peeruser.Check(c) }))
+	return context.WithValue(ctx, peerKey{}, sync.OnceValue(func() error { return netutil.CheckPeerUser(c) }))
 }
 
 // checkPeer refuses a request from a Unix user whom the server does not serve.

@@ -36,7 +36,7 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 			x.authMethod = authApplication
 			return true, nil
 		}
-		if _, shown := v.SeenBy("", "").App(x.target); !shown { // another application's secret is nobody's member
+		if _, shown := v.SeenBy("", "").App(x.target); !shown { // another application's secret opens no private queue
 			return true, noSuchApp()
 		}
 		return false, nil

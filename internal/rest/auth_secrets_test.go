@@ -30,7 +30,7 @@ func guardedHost(t *testing.T, h *host) *Server {
 func TestTheSecretOfAnApplicationOpensThisApplicationOnly(t *testing.T) {
 	h := newHost()
 	mine, others := h.app(t, "a", 1), h.app(t, "b", 1)
-	h.apply("", fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "old"}, FailoverTimeoutMs: 4000})
+	h.apply("", fsmpb.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "old"}, FailoverTimeoutMs: 4000})
 	h.says("a", h.launch("a"), "hello")
 	s := guardedHost(t, h)
 	requests := maps.Clone(appWrites)
@@ -121,11 +121,11 @@ func TestARepeatedRegistrationGivesTheSecretToWhoeverKnowsTheKey(t *testing.T) {
 func TestADriverRegistersItsOwnApplicationOnly(t *testing.T) {
 	h := newHost()
 	s := guardedHost(t, h)
-	h.apply("", fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	h.apply("", fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	launch := func(name string) (id, framework string, header []string) {
 		id = h.submitNamed(name, "")
 		text := secret.OfDriver(id)
-		h.apply("", fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+		h.apply("", fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
 			{DriverId: id, TaskId: id, AgentId: "a", FrameworkId: "fw-" + id, SecretHash: secret.Hash(text)},
 		}})
 		return id, "fw-" + id, []string{"Authorization", "Bearer " + text}
@@ -169,7 +169,7 @@ func TestADriverRegistersItsOwnApplicationOnly(t *testing.T) {
 	if user := h.apps.users[len(h.apps.users)-1]; user != "ann" {
 		t.Errorf("registered by %q, and ann has submitted the driver", user)
 	}
-	h.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(fsm.TaskFinished)}}})
+	h.apply("", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(fsmpb.TaskFinished)}}})
 	if code := register(mine, header); code != 401 {
 		t.Errorf("after the end of the driver: status %d", code)
 	}
@@ -188,7 +188,8 @@ func TestOnlyOperatorsRegisterApplicationsOfOthersDrivers(t *testing.T) {
 	}
 	ann, bob, root := token("ann", fsm.RoleSubmit), token("bob", fsm.RoleSubmit), token("root", fsm.RoleOperate)
 	id := h.submitNamed("one", "") // by ann
-	h.apply("", fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", FrameworkId: "fw-" + id}}})
+	h.apply("", fsmpb.NumberLaunchDrivers,
+		&fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", FrameworkId: "fw-" + id}}})
 	for _, c := range []struct {
 		who, framework string
 		want           int
@@ -206,7 +207,7 @@ func TestOnlyOperatorsRegisterApplicationsOfOthersDrivers(t *testing.T) {
 func TestAfterARestoreADriverWaitsUntilItsSecretIsKnown(t *testing.T) {
 	h := newHost()
 	s := guardedHost(t, h)
-	h.apply("", fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	h.apply("", fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	id := h.submitNamed("waiting", "")
 	var data bytes.Buffer
 	_, saveErr := h.state.View().WriteTo(&data)
@@ -236,7 +237,7 @@ func TestUsersStopOnlyTheirOwnApplications(t *testing.T) {
 	}
 	eve, reader, bob := token("eve", fsm.RoleSubmit), token("eve", fsm.RoleRead), token("bob", fsm.RoleSubmit)
 	for id, user := range map[string]string{"eves": "eve", "nobodys": ""} {
-		h.apply("", fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: id}, FailoverTimeoutMs: 4000, RegisteredBy: user})
+		h.apply("", fsmpb.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: id}, FailoverTimeoutMs: 4000, RegisteredBy: user})
 	}
 	for i, c := range []struct {
 		who, id string
@@ -259,7 +260,7 @@ func TestOnlyTheCurrentAttemptOfADriverGetsAnApplication(t *testing.T) {
 	}
 	first, text, _ := h.launchWithSecrets(id)
 	before := h.state.View()
-	h.report(first, fsm.TaskDropped)
+	h.report(first, fsmpb.TaskDropped)
 	assert.Equal(t, "its owner, between attempts", register(first, owner...), 403)
 	h.launchWithSecrets(id)
 	assert.Equal(t, "its owner, during the next attempt", register(first, owner...), 403)

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const (
@@ -259,7 +259,7 @@ func TestAnUnauthenticatedPortMustBeAllowedExplicitly(t *testing.T) {
 
 var anywhere = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}
 
-var eventually = wait.Until
+var eventually = testutil.WaitUntil
 
 func TestTheLoginLeadsOnlyToThePages(t *testing.T) {
 	login := guarded(t).Login()

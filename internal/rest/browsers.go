@@ -12,7 +12,8 @@ import (
 
 // This file has the responses that a person reads in a browser's window, in place of JSON.
 
-// isNavigation reports whether a browser will show the response. text/html would not tell, because Java asks for it too.
+// isNavigation reports whether a browser will show the response. It looks for XHTML in the Accept header, because
+// Java's HTTP client asks for text/html too.
 func (x *exchange) isNavigation() bool {
 	return x.r.Method == http.MethodGet && !x.route.spark && strings.Contains(x.r.Header.Get("Accept"), "application/xhtml+xml")
 }

@@ -13,14 +13,13 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // sparkVersion is the version that responses report as serverSparkVersion.
@@ -40,7 +39,7 @@ type Config struct {
 	// Uploads serves /v1/files. nil means that the node stores no files.
 	Uploads Uploads
 	// Agents serves /v1/agents. Optional.
-	Agents ListAgents
+	Agents query.ListAgents
 	// Queues are the declared queues with their priorities, except the default one.
 	Queues map[string]float64
 	// KillGracePeriod is the grace period of drivers that don't set their own. During it, a driver that is being killed
@@ -48,8 +47,8 @@ type Config struct {
 	KillGracePeriod time.Duration
 	// HistoryServerURL is the base URL of a Spark History Server, for links. Optional.
 	HistoryServerURL string
-	// FileModified returns when a task's file was last written, like sandbox.Reader.Modified. Optional.
-	FileModified func(context.Context, sandbox.File) (time.Time, error)
+	// FileModified returns when a task's file was last written, like mesosapi.FileReader.Modified. Optional.
+	FileModified func(context.Context, mesosapi.TaskFile) (time.Time, error)
 	// SparkPlugin is the jar of the plug-in for Spark, which the server offers for download. nil means none.
 	SparkPlugin []byte
 
@@ -59,12 +58,6 @@ type Config struct {
 	// GetCertificate, if set, provides the certificate when TLS is on. The server then does not reload its files.
 	GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
-
-// ListAgents computes the response to GET /v1/agents for a Caller.
-type ListAgents = query.ListAgents
-
-// Caller identifies the client that has sent a request.
-type Caller = query.Caller
 
 // Limits restricts the resources that clients can use. The zero value of a field
 // means its default.
@@ -94,7 +87,6 @@ type Limits struct {
 	ReadHeaderTimeout time.Duration // default 10 s
 	ReadTimeout       time.Duration // for header and body; default 60 s
 	WriteTimeout      time.Duration // per response or batch of events; default 30 s
-	IdleTimeout       time.Duration // between requests; default 120 s
 	EventHeartbeat    time.Duration // interval of comments on an idle event stream; default 15 s
 }
 
@@ -154,7 +146,6 @@ func (c Config) withDefaults() Config {
 	l.ReadHeaderTimeout = cmp.Or(l.ReadHeaderTimeout, 10*time.Second)
 	l.ReadTimeout = cmp.Or(l.ReadTimeout, time.Minute)
 	l.WriteTimeout = cmp.Or(l.WriteTimeout, 30*time.Second)
-	l.IdleTimeout = cmp.Or(l.IdleTimeout, 2*time.Minute)
 	l.EventHeartbeat = cmp.Or(l.EventHeartbeat, 15*time.Second)
 	return c
 }
@@ -170,31 +161,31 @@ func (c Config) Validate() error {
 		"MaxEventStreams": int64(l.MaxEventStreams), "MaxAppStreams": int64(l.MaxAppStreams),
 		"MaxLogStreams": int64(l.MaxLogStreams), "MaxLivePages": int64(l.MaxLivePages), "ReadHeaderTimeout": int64(l.ReadHeaderTimeout),
 		"ReadTimeout": int64(l.ReadTimeout), "WriteTimeout": int64(l.WriteTimeout),
-		"IdleTimeout": int64(l.IdleTimeout), "EventHeartbeat": int64(l.EventHeartbeat),
+		"EventHeartbeat": int64(l.EventHeartbeat),
 	} {
 		if v < 0 {
 			errs = append(errs, fmt.Errorf("rest: limit %s is negative", name))
 		}
 	}
 	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
-		errs = append(errs, setting.Blame(errors.New("rest: TLS needs both a certificate file and a key file"), "rest-cert", "rest-key"))
+		errs = append(errs, console.BlameSettings(errors.New("rest: TLS needs both a certificate file and a key file"), "rest-cert", "rest-key"))
 	}
 	if c.TLS.ClientCAFile != "" && c.TLS.CertFile == "" {
 		err := errors.New("rest: client certificates need a server certificate too")
-		errs = append(errs, setting.Blame(err, "rest-client-ca", "rest-cert", "rest-key"))
+		errs = append(errs, console.BlameSettings(err, "rest-client-ca", "rest-cert", "rest-key"))
 	}
 	if c.TLS.ClientCAFile != "" && len(c.Auth.CertificateRoles) == 0 {
 		err := errors.New("rest: no client certificate has a role: assign roles by name (--rest-client-role); " +
 			"the name * stands for every other certificate that the CA has signed")
-		errs = append(errs, setting.Blame(err, "rest-client-ca", "rest-client-role"))
+		errs = append(errs, console.BlameSettings(err, "rest-client-ca", "rest-client-role"))
 	}
 	if c.Auth.MetricsTokenFile != "" && !c.Authenticates() {
 		err := errors.New("rest: a token for the metrics protects nothing without a token file (--auth-tokens) or a client CA (--rest-client-ca)")
-		errs = append(errs, setting.Blame(err, sparkconf.MetricsTokenFile.Name, "auth-tokens", "rest-client-ca"))
+		errs = append(errs, console.BlameSettings(err, sparkconf.MetricsTokenFile.Name, "auth-tokens", "rest-client-ca"))
 	}
 	if c.Auth.MetricsTokenFile != "" && c.Auth.MetricsTokenFile == c.Auth.TokenFile {
 		err := errors.New("rest: the tokens for the metrics are those of operators; give them a file of their own")
-		errs = append(errs, setting.Blame(err, sparkconf.MetricsTokenFile.Name, "auth-tokens"))
+		errs = append(errs, console.BlameSettings(err, sparkconf.MetricsTokenFile.Name, "auth-tokens"))
 	}
 	return errors.Join(append(errs, c.validateBind())...)
 }
@@ -204,7 +195,8 @@ func (c Config) Check() error {
 	quiet := slog.New(slog.DiscardHandler)
 	_, tokenErr := newAuthenticator(c, quiet)
 	_, tlsErr := c.TLS.Load(quiet)
-	return errors.Join(setting.Distinct(tokenErr, c.Validate(), setting.Blame(tlsErr, "rest-cert", "rest-key", "rest-client-ca"))...)
+	return errors.Join(console.DistinctErrors(tokenErr, c.Validate(),
+		console.BlameSettings(tlsErr, "rest-cert", "rest-key", "rest-client-ca"))...)
 }
 
 // Authenticates reports whether any authentication is configured.
@@ -222,23 +214,20 @@ func (c Config) validateBind() error {
 		return fmt.Errorf("rest: address %q is not host:port: %w", c.Addr, err)
 	}
 	switch {
-	case IsLoopback(host) || c.AdmitsEveryone():
+	case netutil.IsLoopback(host) || c.AdmitsEveryone():
 		return nil
 	case c.Authenticates() && (c.TLS.CertFile != "" || c.Auth.AllowPlainHTTP):
 		return nil
 	case c.Authenticates():
 		err := fmt.Errorf("rest: %s can be reached from other machines, and anyone between them can read the tokens that "+
 			"clients send: use HTTPS (--rest-cert, --rest-key), or allow it explicitly (--allow-plain-http)", c.Addr)
-		return setting.Blame(err, "host", "rest-cert", "rest-key", "rest-client-ca", "allow-plain-http", "allow-unauthenticated")
+		return console.BlameSettings(err, "host", "rest-cert", "rest-key", "rest-client-ca", "allow-plain-http", "allow-unauthenticated")
 	}
 	err = fmt.Errorf("rest: %s can be reached from other machines, and anyone who reaches it can run commands "+
 		"on the cluster: set a token file (--auth-tokens) or a client CA (--rest-client-ca), "+
 		"or allow it explicitly (--allow-unauthenticated)", c.Addr)
-	return setting.Blame(err, "host", "auth-reads", "auth-tokens", "rest-client-ca", "allow-unauthenticated")
+	return console.BlameSettings(err, "host", "auth-reads", "auth-tokens", "rest-client-ca", "allow-unauthenticated")
 }
-
-// IsLoopback reports whether a host is reachable only from this machine.
-func IsLoopback(host string) bool { return address.IsLoopback(host) }
 
 // Load loads the certificates, for this server or another one on the same node.
 // It returns nil if TLS is not configured. If changed certificates can't be used,
@@ -250,7 +239,7 @@ func (c TLSConfig) Load(log *slog.Logger) (*tls.Config, error) {
 	if c.CertFile == "" {
 		return nil, nil
 	}
-	source, err := filewatch.LoadKeyPair(c.CertFile, c.KeyFile, log)
+	source, err := textfile.WatchKeyPair(c.CertFile, c.KeyFile, log)
 	if err != nil {
 		err = fmt.Errorf("rest: server certificate: %w", err)
 	}

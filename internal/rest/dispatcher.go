@@ -8,8 +8,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 )
 
 // Dispatcher is what the server needs from the dispatcher. *dispatcher.Service implements it. All methods may be
@@ -28,6 +29,8 @@ type Dispatcher interface {
 	SubmitRun(ctx context.Context, run api.NamedRun, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error)
 	// DryRun returns what would happen to a user's submission, without submitting it.
 	DryRun(ctx context.Context, s launch.Submission, user string) (api.DryRun, error)
+	// CheckContainer returns an error if the Unix user that a job would get in v may not have its container.
+	CheckContainer(v *fsm.View, d *launch.Description) error
 	// Kill requests the end of a driver. It returns once the request is committed.
 	Kill(ctx context.Context, id string, r dispatcher.Request) (dispatcher.KillReceipt, error)
 	// Driver returns the driver with this id, or dispatcher.ErrNotFound.
@@ -58,7 +61,7 @@ type Dispatcher interface {
 	Impossible(ctx context.Context, ids []string) (map[string]string, error)
 	// Output returns a part of a task's stdout or stderr, and the size of the whole. Errors:
 	// dispatcher.ErrNoOutput, or why Mesos did not respond.
-	Output(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error)
+	Output(ctx context.Context, f mesosapi.TaskFile, offset int64) (data []byte, size int64, err error)
 	// WaitingApp returns why an application gets no more executors.
 	WaitingApp(ctx context.Context, id string) *api.Placement
 	// Redaction matches the names of secret properties; nil hides nothing.
@@ -89,9 +92,9 @@ type Dispatcher interface {
 	// CompleteImport ends the import, so that the cluster can subscribe as this framework.
 	CompleteImport(ctx context.Context, frameworkID string) error
 	// ImportRecord returns what the other dispatcher had stored when its drivers were imported.
-	ImportRecord(ctx context.Context) (*api.ImportRecord, error)
+	ImportRecord(ctx context.Context) (*importapi.Record, error)
 	// RecordLeftOut adds drivers that are not imported to that record.
-	RecordLeftOut(ctx context.Context, frameworkID string, in api.ImportLeftOut) error
+	RecordLeftOut(ctx context.Context, frameworkID string, in importapi.LeftOut) error
 
 	// SetQuota changes the quota of the queue or the user that c names.
 	SetQuota(ctx context.Context, c api.QuotaChange, r dispatcher.Request) error

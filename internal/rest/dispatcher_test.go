@@ -20,12 +20,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 var launchConf = launch.DispatcherConf{Master: "127.0.0.1:5050", SparkHome: "/opt/spark"}
 
@@ -47,7 +47,7 @@ type node struct {
 	readBy map[dispatcher.Consistency]int // reads
 	onSub  func(launch.Submission)        // called with each submission
 	warn   []string                       // of each receipt
-	files  map[sandbox.File]string
+	files  map[mesosapi.TaskFile]string
 	broken error // why no file can be read
 	reads  int   // of files
 
@@ -56,12 +56,12 @@ type node struct {
 
 func newNode() *node {
 	n := &node{state: fsm.New(), leader: "n1", readBy: map[dispatcher.Consistency]int{}}
-	n.apply("", fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	n.apply("", fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	return n
 }
 
 // apply executes a command. If it has a key, repetitions are recognised.
-func (n *node) apply(key string, number fsm.Number, body proto.Message) *fsmpb.Result {
+func (n *node) apply(key string, number fsmpb.Number, body proto.Message) *fsmpb.Result {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.index++
@@ -79,7 +79,7 @@ func (n *node) apply(key string, number fsm.Number, body proto.Message) *fsmpb.R
 	if err != nil {
 		panic(err)
 	}
-	r, err := fsm.DecodeResult(n.state.Apply(n.index, fsm.StampClock(entry, stamp.TimeMs, n.set)))
+	r, err := fsmpb.DecodeResult(n.state.Apply(n.index, fsm.StampClock(entry, stamp.TimeMs, n.set)))
 	if err != nil {
 		panic(err)
 	}
@@ -119,7 +119,7 @@ func (n *node) Submit(ctx context.Context, s launch.Submission, r dispatcher.Req
 	if err := n.wait(ctx); err != nil {
 		return dispatcher.Receipt{}, err
 	}
-	res := n.apply(r.Key, fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+	res := n.apply(r.Key, fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "driver-20261122112319-", Name: s.Properties["spark.app.name"], MainClass: s.MainClass, User: r.User,
 		Queue: s.Properties["spark.mesos.dispatcher.queue"], Cores: 1, MemMib: 1408,
 		Spec: []byte(s.AppResource + "\n" + strings.Join(s.Args, "\n")),
@@ -149,7 +149,7 @@ func (n *node) Kill(ctx context.Context, id string, r dispatcher.Request) (dispa
 	if err := n.wait(ctx); err != nil {
 		return dispatcher.KillReceipt{}, err
 	}
-	res := n.apply(r.Key, fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "killed on request"})
+	res := n.apply(r.Key, fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "killed on request"})
 	code := fsm.Code(res.Code)
 	return dispatcher.KillReceipt{Code: code, Success: !code.Refused(), Message: res.Message}, nil
 }
@@ -262,7 +262,7 @@ func testPlacement() *api.Placement {
 	return &api.Placement{Reason: "0 of 1 agents have rack:z", Agents: 1, Never: true, HeldBack: []api.HeldBack{{Rule: "constraint", Needs: "rack:z", Agents: 1}}}
 }
 
-func (n *node) Output(_ context.Context, f sandbox.File, offset int64) ([]byte, int64, error) {
+func (n *node) Output(_ context.Context, f mesosapi.TaskFile, offset int64) ([]byte, int64, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	text, found := n.files[f]
@@ -283,14 +283,16 @@ func (n *node) write(id, name, text string) {
 	n.writeFile(dispatcher.FileOf(d.Current(), "fw", name), text)
 }
 
-func (n *node) writeFile(f sandbox.File, text string) {
+func (n *node) writeFile(f mesosapi.TaskFile, text string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.files == nil {
-		n.files = make(map[sandbox.File]string)
+		n.files = make(map[mesosapi.TaskFile]string)
 	}
 	n.files[f] += text
 }
+
+func (n *node) CheckContainer(*fsm.View, *launch.Description) error { return nil }
 
 func (n *node) Redaction() *regexp.Regexp { return redact.DefaultPattern }
 
@@ -304,12 +306,12 @@ func (n *node) Leader() string {
 func (n *node) launchDriver(id string, status *fsm.Status) {
 	d, _ := n.state.Driver(id)
 	task := fsm.TaskID(id, d.NextAttempt)
-	n.apply("", fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	n.apply("", fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, Attempt: d.NextAttempt, TaskId: task, AgentId: "agent-1", AgentHost: "agent.example", FrameworkId: "fw-" + id,
 	}}})
 	if status != nil {
 		status.TaskId = task
-		n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{status}})
+		n.apply("", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{status}})
 	}
 }
 

@@ -20,7 +20,7 @@
 // # Applications
 //
 // With Config.Applications, /v1/apps serves applications in client mode: their drivers request
-// executors and follow a stream of events. Package apps has these routes.
+// executors and follow a stream of events.
 //
 // # Outcomes
 //
@@ -41,5 +41,6 @@
 // Each file named route_*.go has the handlers of one subject, and the other files have what they
 // share. A request enters in server.go, is matched to a route in router.go, and is authenticated in
 // auth.go. Its handler is a method of the type in exchange.go. If it fails, errors.go chooses the
-// status and the outcome.
+// status and the outcome. private.go hides the jobs of private queues, sse.go sends server-sent events,
+// and log_rotation.go reads a task's output across log rotations.
 package rest

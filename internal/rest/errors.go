@@ -14,7 +14,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/routing"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/sparkwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -22,7 +21,7 @@ import (
 // This file turns errors into responses. Besides a status and a message, the response to a failed write carries an
 // outcome, from which the client learns whether it can safely retry.
 
-// Short names for what most error responses are made of.
+// Constants that many error responses use.
 const (
 	statusUnknownProtocol = api.StatusUnknownProtocol
 	malformedPrefix       = "Malformed request: "
@@ -42,14 +41,6 @@ type failure struct {
 }
 
 func (f *failure) Error() string { return f.message }
-
-// asError returns f as an error. For a nil f it returns a nil error, which a plain conversion would not.
-func (f *failure) asError() error {
-	if f == nil {
-		return nil
-	}
-	return f
-}
 
 // fail sends f as Spark's ErrorResponse, which all routes use for their errors, or to a person as a page.
 func (x *exchange) fail(f *failure) {
@@ -166,17 +157,14 @@ func notImplemented(message string) *failure {
 // unexecuted if it may have been executed, so any error that is not known to be harmless has an unknown outcome.
 func classify(err error, isWrite bool) *failure {
 	var (
-		failed     *failure
-		routingErr *routing.Error
-		refused    *fsm.RefusedError
-		invalid    *launch.InvalidError
-		malformed  *sparkwire.MalformedError
+		failed    *failure
+		refused   *fsm.RefusedError
+		invalid   *launch.InvalidError
+		malformed *sparkwire.MalformedError
 	)
 	switch {
 	case errors.As(err, &failed):
 		return failed
-	case errors.As(err, &routingErr):
-		return &failure{status: routingErr.Status, message: routingErr.Message}
 	case errors.As(err, &malformed):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Redact(malformed.Error())}
 	case errors.As(err, &invalid):

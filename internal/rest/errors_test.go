@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/propose/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -82,7 +82,7 @@ func TestErrorsExplainWhyThereIsNoClusterYet(t *testing.T) {
 
 func TestARefusalThatNeedsAnUpgradeHasItsCode(t *testing.T) {
 	h := newHost()
-	h.fail(hold.Blockers{}.Err(fsm.CodeNotReady, "for this"))
+	h.fail(propose.Blockers{}.Err(fsm.CodeNotReady, "for this"))
 	w := do(newServer(t, hostConfig(h), h.node), "POST", "/v1/apps", application(""))
 	assert.Equal(t, "the code", errorOf(t, w.Body.Bytes()).Code, "needs_upgrade")
 }

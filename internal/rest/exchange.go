@@ -87,6 +87,15 @@ func (x *exchange) beginRead() (c dispatcher.Consistency, ok bool) {
 	return c, x.admitUnless(f)
 }
 
+// admitRead is like beginRead, but leaves the error response to its caller.
+func (x *exchange) admitRead() (dispatcher.Consistency, *failure) {
+	c, f := x.consistency()
+	if f == nil {
+		f = x.admit()
+	}
+	return c, f
+}
+
 // readView admits a read and returns the state at the requested consistency. If it returns false, it has sent the error
 // response.
 func (x *exchange) readView() (*fsm.View, bool) {
@@ -117,10 +126,8 @@ func (x *exchange) admitChange() (dispatcher.Request, *failure) {
 	if f == nil {
 		f = x.admit()
 	}
-	if f == nil && key != "" && x.user != "" {
-		// Whoever reuses a key gets the original response, so users must not share keys. A valid key is printable, so the
-		// NUL separator is unambiguous.
-		key = x.user + "\x00" + key
+	if f == nil {
+		key = propose.KeyOfUser(x.user, key)
 	}
 	address, _, _ := net.SplitHostPort(x.r.RemoteAddr)
 	r := dispatcher.Request{Key: key, User: x.user, Address: address}
@@ -216,6 +223,12 @@ func (x *exchange) replySpark(status int, action string, build func(*sparkwire.R
 // goroutine forever. The error is ignored, because it only means that the ResponseWriter has no connection.
 func (x *exchange) setWriteDeadline() {
 	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(x.srv.cfg.Limits.WriteTimeout))
+}
+
+// beginWrite must precede each write to a streaming response. It records the status 200, and sets the deadline.
+func (x *exchange) beginWrite() {
+	x.status = http.StatusOK
+	x.setWriteDeadline()
 }
 
 // handlePanic deals with the value p that was recovered from a handler. Handlers panic with http.ErrAbortHandler on

@@ -10,8 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // Drivers log the reason, so it contains no secrets, also if only the properties tell that they are some.
@@ -51,12 +52,12 @@ func TestOnlyTheStderrOfAFailedExecutorIsShownWithoutCredentials(t *testing.T) {
 	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)
 	s := newServer(t, cfg, h.node)
 	var failed string
-	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFinished, fsm.TaskError, fsm.TaskLost, fsm.TaskFailed} {
+	for _, state := range []fsm.TaskState{fsmpb.TaskRunning, fsmpb.TaskFinished, fsmpb.TaskError, fsmpb.TaskLost, fsmpb.TaskFailed} {
 		failed = h.launch("a")
 		h.says("a", failed, "private")
 		h.status("a", failed, state, "")
 		status := statusOf(s, "GET /v1/apps/a/executors/"+failed+"/failure", "")
-		assert.Equal(t, fmt.Sprint("shown after task state ", state), status == 200, state == fsm.TaskFailed)
+		assert.Equal(t, fmt.Sprint("shown after task state ", state), status == 200, state == fsmpb.TaskFailed)
 	}
 	e, _ := h.state.Executor("a", failed)
 	last := e.Last
@@ -75,7 +76,7 @@ func TestAFineGrainedTaskHasTheOutputOfItsAgentsExecutor(t *testing.T) {
 	task := h.launch("a")
 	a, _ := h.state.App("a")
 	a.FineGrained = true
-	h.writeFile(sandbox.File{FrameworkID: a.Framework.ID, AgentID: "agent-1", TaskID: "agent-1", Name: "stdout"}, "shared")
+	h.writeFile(mesosapi.TaskFile{FrameworkID: a.Framework.ID, AgentID: "agent-1", TaskID: "agent-1", Name: "stdout"}, "shared")
 	w := do(newServer(t, hostConfig(h), h.node), "GET", "/v1/apps/a/executors/"+task+"/logs", "")
 	assert.Equal(t, "the output", w.Body.String(), "shared")
 }
@@ -86,7 +87,7 @@ func TestTheExecutorOnAnAgentIsFollowedToItsEnd(t *testing.T) {
 		h.app(t, "a", 0)
 		a, _ := h.state.App("a")
 		a.FineGrained, a.AgentExecutors = true, []*fsm.AgentExecutor{{AgentId: "agent-1"}}
-		file := sandbox.File{FrameworkID: a.Framework.ID, AgentID: "agent-1", TaskID: "agent-1", Name: "stdout"}
+		file := mesosapi.TaskFile{FrameworkID: a.Framework.ID, AgentID: "agent-1", TaskID: "agent-1", Name: "stdout"}
 		h.writeFile(file, "first ")
 		began := time.Now()
 		n := afterView{h.node, func() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 )
 
 // A client makes a request safe to retry by sending an Idempotency-Key. The state machine then recognizes the repeated
@@ -21,19 +22,16 @@ const headerReplayed = "Idempotency-Replayed"
 
 // idempotencyKey returns the validated Idempotency-Key header, or "" if there is none.
 func (x *exchange) idempotencyKey() (string, *failure) {
-	const maxKeyLength = 255
 	values := x.r.Header["Idempotency-Key"]
 	if len(values) == 0 {
 		return "", nil
 	}
 	key := values[0]
-	if len(values) > 1 || key == "" || len(key) > maxKeyLength {
-		return "", badRequest("Idempotency-Key must be sent once and have 1 to %d characters", maxKeyLength)
+	if len(values) > 1 || key == "" {
+		return "", badRequest("Idempotency-Key must be sent once and have 1 to %d characters", propose.MaxKeyLength)
 	}
-	for i := range len(key) {
-		if key[i] < ' ' || key[i] > '~' {
-			return "", badRequest("Idempotency-Key must be printable ASCII")
-		}
+	if err := propose.CheckKey(key); err != nil {
+		return "", badRequest("Idempotency-Key %v", err)
 	}
 	return key, nil
 }

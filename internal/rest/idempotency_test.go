@@ -80,17 +80,18 @@ func TestWarningsReachTheClientBesideSparksFields(t *testing.T) {
 // tracing is a node that proposes as a real one does, so that responses are cached.
 type tracing struct{ *node }
 
-func (n tracing) propose(ctx context.Context, r dispatcher.Request, number fsm.Number, body proto.Message) (*fsmpb.Result, error) {
-	return propose.Traced(ctx, r.Trace, nodeLog{n.node}, number, propose.Stamp(time.Unix(1_700_000_000, 0), number.Name(), r.Key), body)
+func (n tracing) propose(ctx context.Context, r dispatcher.Request, number fsmpb.Number, body proto.Message) (*fsmpb.Result, error) {
+	return propose.Traced(ctx, r.Trace, nodeLog{n.node}, number,
+		propose.Stamp(time.Unix(1_700_000_000, 0), fsm.CommandName(number), r.Key), body)
 }
 
 func (n tracing) RevokeToken(ctx context.Context, name string, r dispatcher.Request) error {
-	_, err := n.propose(ctx, r, fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: name})
+	_, err := n.propose(ctx, r, fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: name})
 	return err
 }
 
 func (n tracing) Backfill(ctx context.Context, b dispatcher.Backfill, r dispatcher.Request) (string, error) {
-	result, err := n.propose(ctx, r, fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: b.Schedule, TimesMs: []int64{b.Times[0].UnixMilli()}})
+	result, err := n.propose(ctx, r, fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: b.Schedule, TimesMs: []int64{b.Times[0].UnixMilli()}})
 	return result.GetDriverId(), err
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/sparkwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -55,7 +55,7 @@ func (x *exchange) readBody() (body []byte, release func(), f *failure) {
 		f = refuse(http.StatusBadRequest, malformedPrefix+"the body is incomplete")
 	default:
 		x.bodyRead = true
-		body = sparkwire.PlainText(body)
+		body = textfile.Decode(body)
 		f = x.admitValues(httplimit.CountValues(body))
 	}
 	if f != nil {
@@ -65,14 +65,14 @@ func (x *exchange) readBody() (body []byte, release func(), f *failure) {
 	return body, release, nil
 }
 
-// maxBodyValues limits the elements and members of all lists and objects in a body. No valid submission has as many.
-const maxBodyValues = 250_000
+// MaxBodyValues limits the elements and members of all lists and objects in a body. No valid submission has as many.
+const MaxBodyValues = 250_000
 
 // admitValues reserves the memory for decoding a body with so many values.
 func (x *exchange) admitValues(count int) *failure {
-	if count > maxBodyValues {
+	if count > MaxBodyValues {
 		return refuse(http.StatusRequestEntityTooLarge,
-			fmt.Sprintf("The lists and objects in the request have %d values in all, but at most %d are allowed.", count, maxBodyValues))
+			fmt.Sprintf("The lists and objects in the request have %d values in all, but at most %d are allowed.", count, MaxBodyValues))
 	}
 	if !x.memory.ReserveValues(count) {
 		return tryAgain(httplimit.ErrNoMemory.Error())

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -180,11 +181,11 @@ func TestRequestsOfUnlimitedSizeAreRefused(t *testing.T) {
 	}
 	files := slices.Repeat([]api.File{{SHA256: listedFile}}, maxCheckedFiles+1)
 	assert.Equal(t, "too many files", post("/v1/files/check", api.FileCheck{Files: files}), 400)
-	left := &api.ImportLeftOut{Digests: map[string]string{}}
-	for i := range api.MaxImport + 1 {
+	left := &importapi.LeftOut{Digests: map[string]string{}}
+	for i := range importapi.MaxDrivers + 1 {
 		left.Digests[strconv.Itoa(i)] = ""
 	}
-	assert.Equal(t, "too many drivers", post(importPath, api.ImportRequest{FrameworkID: "fw", LeftOut: left}), 400)
+	assert.Equal(t, "too many drivers", post(importPath, importapi.Request{FrameworkID: "fw", LeftOut: left}), 400)
 
 	announce := func(method, path string, length int64) int {
 		r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()

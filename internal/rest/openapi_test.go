@@ -45,7 +45,7 @@ func TestServedDocumentIsUpToDate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := do(newServer(t, testConfig(), newNode()), http.MethodGet, "/v1/openapi.json", ""); !*update && got.Body.String() != string(want) {
-		t.Error("openapi.json is out of date: run go generate ./dispatcher/rest")
+		t.Error("openapi.json is out of date: run go generate ./internal/rest")
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
@@ -68,13 +69,13 @@ func newTeams(t *testing.T) *teams {
 	c.headers["root"] = c.login(t, "root", fsm.RoleOperate)
 	policy := fsm.DefaultPolicy()
 	policy.RetainedDrivers = 1
-	c.must(fsm.NumberSetPolicy, policy)
+	c.must(fsmpb.NumberSetPolicy, policy)
 	c.allow("former", "mia", "olga")
 
 	deleted, ended := c.plantDriver(), c.plantDriver()
-	c.node.end(deleted, fsm.TaskKilled)
-	c.must(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: ended, Reason: marker, User: "root"})
-	c.node.end(ended, fsm.TaskKilled)
+	c.node.end(deleted, fsmpb.TaskKilled)
+	c.must(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: ended, Reason: marker, User: "root"})
+	c.node.end(ended, fsmpb.TaskKilled)
 	if _, kept := c.state.Driver(deleted); kept {
 		t.Fatalf("%s has not been deleted", deleted)
 	}
@@ -84,16 +85,17 @@ func newTeams(t *testing.T) *teams {
 
 	c.headers["own application"] = c.plantApp("live")
 	c.plantApp("over")
-	c.must(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "over", Reason: marker})
+	c.must(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: "over", Reason: marker})
 	c.end("over")
-	c.must(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalAppStopped, Subject: "over", Message: marker}})
+	c.must(fsmpb.NumberRecordEvent,
+		&fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalAppStopped, Subject: "over", Message: marker}})
 
 	for _, name := range []string{"nightly", "gone"} {
 		c.setSchedule(name, "finance", marker)
 		assert.NoError(t, c.PauseSchedule(t.Context(), name, marker, dispatcher.Request{User: "olga"}))
 		assert.Must(c.RunSchedule(t.Context(), name, dispatcher.Request{User: "olga"}))
 	}
-	c.must(fsm.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "gone"})
+	c.must(fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "gone"})
 	c.ids = map[string][]string{
 		"/v1/submissions/": drivers, "/v1/drivers/": drivers, "/v1/apps/": {"live", "over"}, "/v1/schedules/": {"nightly", "gone"},
 	}
@@ -111,7 +113,7 @@ func newTeams(t *testing.T) *teams {
 	return c
 }
 
-func (c *teams) must(number fsm.Number, body proto.Message) *fsmpb.Result {
+func (c *teams) must(number fsmpb.Number, body proto.Message) *fsmpb.Result {
 	c.t.Helper()
 	r := c.apply("", number, body)
 	assert.NoError(c.t, fsm.ResultError(r))
@@ -120,7 +122,7 @@ func (c *teams) must(number fsm.Number, body proto.Message) *fsmpb.Result {
 
 // allow makes the queue "finance" private, with these members.
 func (c *teams) allow(users ...string) {
-	c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: users, Private: true}})
+	c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: users, Private: true}})
 }
 
 func (c *teams) submitAs(user, queue, text string) string {
@@ -133,14 +135,14 @@ func (c *teams) submitAs(user, queue, text string) string {
 // plantDriver starts a private driver.
 func (c *teams) plantDriver() string {
 	id := c.submitAs("olga", "finance", marker)
-	c.launchDriver(id, &fsm.Status{State: int32(fsm.TaskRunning), Message: marker})
+	c.launchDriver(id, &fsm.Status{State: int32(fsmpb.TaskRunning), Message: marker})
 	c.write(id, "stdout", marker)
 	return id
 }
 
 // plantApp registers a private application whose first executor has failed, and returns the header with its secret.
 func (c *teams) plantApp(id string) []string {
-	c.must(fsm.NumberHostApp, &fsmpb.HostApp{
+	c.must(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{
 			AppId: id, Name: marker, FrameworkId: "framework-" + id, Totals: []*fsm.ProfileTotal{{Total: 2}},
 			Spec: fmt.Appendf(nil, `{"name":%q,"driverUrl":"spark://CoarseGrainedScheduler@h:1"}`, marker),
@@ -150,8 +152,8 @@ func (c *teams) plantApp(id string) []string {
 	c.subscribe(id)
 	executor := c.launch(id)
 	c.says(id, executor, "Exception in thread \"main\" java.lang.Error: "+marker+"\n")
-	c.status(id, executor, fsm.TaskRunning, marker)
-	c.status(id, executor, fsm.TaskFailed, marker)
+	c.status(id, executor, fsmpb.TaskRunning, marker)
+	c.status(id, executor, fsmpb.TaskFailed, marker)
 	return []string{"Authorization", "Bearer " + secret.OfApp(nil, id)}
 }
 
@@ -160,8 +162,8 @@ func (c *teams) setSchedule(name, queue, text string) {
 	if s, found := c.state.View().Schedule(name); found {
 		revision = s.Revision
 	}
-	c.must(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Revision: revision, Schedule: &fsmpb.Schedule{
-		Name: name, Cron: "@hourly", Timezone: "UTC", Overlap: fsm.OverlapAllow, Keep: 10, User: "olga",
+	c.must(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Revision: revision, Schedule: &fsmpb.Schedule{
+		Name: name, Cron: "@hourly", Timezone: "UTC", Overlap: schedule.OverlapAllow, Keep: 10, User: "olga",
 		Driver: &fsmpb.SubmitDriver{Name: text, MainClass: text, User: "olga", Queue: queue, Spec: []byte(text)},
 	}})
 }
@@ -366,9 +368,10 @@ func TestEndedPrivateJobsAreShownToMembersAndOwners(t *testing.T) {
 func TestAmountsCoverPrivateJobs(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		c.allow("mia", "olga")
-		retrying := c.must(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "finance", User: "olga", Supervise: true}).DriverId
+		retrying := c.must(fsmpb.NumberSubmitDriver,
+			&fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "finance", User: "olga", Supervise: true}).DriverId
 		c.launchDriver(retrying, running())
-		c.node.end(retrying, fsm.TaskFailed)
+		c.node.end(retrying, fsmpb.TaskFailed)
 		assert.Contains(t, c.ask("eve", "GET", "/v1/queues", ""), `"retrying":1`)
 		for _, path := range []string{"/v1/queues", "/v1/quotas"} {
 			assert.Equal(t, path, c.ask("eve", "GET", path, ""), c.ask("root", "GET", path, ""))
@@ -384,7 +387,7 @@ func TestAScheduleThatLeavesAPrivateQueueKeepsItsRunsThere(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		s, _ := c.state.View().Schedule("nightly")
 		assert.NoError(t, c.ResumeSchedule(t.Context(), "nightly", dispatcher.Request{}))
-		c.launchDriver(s.Runs[0], &fsm.Status{State: int32(fsm.TaskFailed), Message: marker})
+		c.launchDriver(s.Runs[0], &fsm.Status{State: int32(fsmpb.TaskFailed), Message: marker})
 		c.setSchedule("nightly", "", "harmless")
 		assert.Contains(t, c.ask("mia", "GET", "/v1/schedules/nightly", ""), marker)
 		for _, path := range []string{
@@ -395,7 +398,7 @@ func TestAScheduleThatLeavesAPrivateQueueKeepsItsRunsThere(t *testing.T) {
 			assert.NotContains(t, got, marker)
 		}
 		// Its next owner may not see the failed run, but can repeat its time.
-		c.must(fsm.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "nightly", Owner: "eve"})
+		c.must(fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "nightly", Owner: "eve"})
 		const path, failed = "/v1/schedules/nightly/backfill", `{"failed":true,"dryRun":true}`
 		assert.Contains(t, c.ask("eve", "POST", path, failed), `"times":["2023-11-14T22:13:20Z"]`)
 	})
@@ -422,7 +425,7 @@ func TestADiffDoesNotShowAPrivateScheduleThatIsCreatedMeanwhile(t *testing.T) {
 
 func TestTheIDOfAPrivateApplicationIsOnlyKnownToBeTaken(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
-		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"olga"}, Private: true}})
+		c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"olga"}, Private: true}})
 		const same = `{"id":"a","name":"n","driverUrl":"spark://CoarseGrainedScheduler@h:1",` +
 			`"properties":{"spark.mesos.dispatcher.app.queue":"default"}}`
 		assert.Contains(t, c.ask("olga", "POST", "/v1/apps", same), "201 ", `"queue":"default"`)
@@ -443,7 +446,7 @@ func TestAnApplicationDoesNotGetTheEventsOfAPrivateOneThatHadItsID(t *testing.T)
 				break
 			}
 			id := fmt.Sprint("filler-", i)
-			c.must(fsm.NumberHostApp, &fsmpb.HostApp{
+			c.must(fsmpb.NumberHostApp, &fsmpb.HostApp{
 				App: &fsmpb.RegisterApp{AppId: id}, Queue: "finance", RegisteredBy: "mia", FailoverTimeoutMs: 1,
 			})
 			c.end(id)
@@ -467,7 +470,7 @@ func TestTheSecretsOfAPrivateJobStillWork(t *testing.T) {
 		// This driver has no user, and is older than the privacy of its queue.
 		id := c.submitAs("", "", marker)
 		_, ofDriver, _ := c.launchWithSecrets(id)
-		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"mia"}, Private: true}})
+		c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"mia"}, Private: true}})
 		assert.Contains(t, c.ask("trusted network", "POST", "/v1/submissions/kill/"+id, ""), "Cannot find driver")
 		d, _ := c.state.Driver(id)
 		c.headers["own driver"] = []string{"Authorization", "Bearer " + ofDriver}
@@ -502,14 +505,14 @@ func TestAnEventStreamStopsShowingPrivateJobsAtOnce(t *testing.T) {
 func TestARevokedTokenIsRejectedInsteadOfFindingNoPrivateJobs(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		r := follow(t, listenPipe(t, c.server), "", c.headers["mia"]...)
-		c.must(fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"})
+		c.must(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"})
 		for _, path := range []string{"/v1/drivers/" + c.running, "/v1/drivers", "/v1/schedules", "/v1/events"} {
 			assert.Contains(t, c.ask("mia", "GET", path, ""), "401 ", "has expired or was revoked")
 		}
 		r.wantEnd()
 		assert.Contains(t, c.ask("own application", "GET", "/v1/drivers", ""), "200 ")
 
-		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance"}, ClearPrivate: true})
+		c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance"}, ClearPrivate: true})
 		assert.Contains(t, c.ask("mia", "GET", "/v1/drivers", ""), "200 ")
 	})
 }
@@ -532,7 +535,7 @@ func TestANodeWithoutAuthenticationHidesPrivateJobs(t *testing.T) {
 		assert.Contains(t, c.ask("anonymous", "GET", "/v1/drivers/"+c.public, ""), "200 ")
 		assert.Contains(t, c.ask("own application", "GET", "/v1/apps/live/events", ""), marker)
 
-		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance"}, ClearPrivate: true})
+		c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance"}, ClearPrivate: true})
 		for _, path := range paths {
 			assert.Contains(t, c.ask("anonymous", "GET", path, ""), marker)
 		}
@@ -542,7 +545,7 @@ func TestANodeWithoutAuthenticationHidesPrivateJobs(t *testing.T) {
 func TestHiddenChangesAdvanceAnEventStream(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		since := c.Feed().Next() - 1
-		c.node.end(c.running, fsm.TaskFinished)
+		c.node.end(c.running, fsmpb.TaskFinished)
 		last := get[api.DriverList](t, c.server, "/v1/drivers").Change
 		got := c.ask("eve", "GET", fmt.Sprint("/v1/events?since=", since), "")
 		for n := since + 1; n <= last; n++ {
@@ -565,7 +568,7 @@ func TestAnApplicationsEventsEndWithTheReadersToken(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		r := followPath(t, listenPipe(t, c.server), "/v1/apps/live/events", c.headers["root"]...)
 		assert.Contains(t, r.fields("AppEvent")["data"], marker)
-		c.must(fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "root"})
+		c.must(fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "root"})
 		c.launch("live")
 		r.wantEnd()
 	})
@@ -630,7 +633,7 @@ func TestAStreamEndsWithItsTokenOnANodeThatNeedsNone(t *testing.T) {
 		time.AfterFunc(time.Second/2, func() {
 			defer close(done)
 			synctest.Wait()
-			c.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"})
+			c.apply("", fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"})
 			after, public = c.submitAs("olga", "finance", marker), c.submitAs("eve", "", "public")
 		})
 		got := c.ask("mia", "GET", "/v1/events", "")

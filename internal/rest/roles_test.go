@@ -195,10 +195,10 @@ func TestCertificatesHaveTheRolesOfTheConfiguration(t *testing.T) {
 func TestOutputAndFilesNeedCredentialsEvenIfOtherReadsDoNot(t *testing.T) {
 	h := newHost()
 	h.app(t, "a", 3)
-	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFailed, fsm.TaskFinished} {
+	for _, state := range []fsm.TaskState{fsmpb.TaskRunning, fsmpb.TaskFailed, fsmpb.TaskFinished} {
 		executor := h.launch("a")
 		h.says("a", executor, "output")
-		h.status("a", executor, fsm.TaskRunning, "")
+		h.status("a", executor, fsmpb.TaskRunning, "")
 		h.status("a", executor, state, "")
 	}
 	cfg := hostConfig(h)
@@ -213,10 +213,10 @@ func TestOutputAndFilesNeedCredentialsEvenIfOtherReadsDoNot(t *testing.T) {
 	}
 	assert.Equal(t, "a token with another scheme", statusOf(s, "GET /v1/files", "", "Authorization", "Digest "+annsToken), 401)
 
-	h.apply("", fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "b", FrameworkId: "f", Totals: []*fsm.ProfileTotal{{Total: 1}}})
+	h.apply("", fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "b", FrameworkId: "f", Totals: []*fsm.ProfileTotal{{Total: 1}}})
 	h.subscribe("b")
 	h.says("b", h.launch("b"), "output")
-	h.status("b", "0", fsm.TaskRunning, "")
+	h.status("b", "0", fsmpb.TaskRunning, "")
 	assert.Equal(t, "an application that is not hosted", statusOf(s, "GET /v1/apps/b/executors/0/logs", "", h.login(t, "ci", "read")...), 404)
 }
 
@@ -247,7 +247,7 @@ func TestTheFormerOwnerOfAScheduleCannotChangeIt(t *testing.T) {
 	n.behind = n.state.View()
 	cfg := testConfig()
 	cfg.Auth.TokenFile = tokenFile(t, "root:"+annsToken)
-	s := newServer(t, cfg, afterView{n, func() { n.apply("", fsm.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"}) }})
+	s := newServer(t, cfg, afterView{n, func() { n.apply("", fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"}) }})
 	assert.Equal(t, "while it is given away", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, ann...), 403)
 	assert.Equal(t, "at a node that lags", statusOf(s, "DELETE /v1/schedules/s", "", ann...), 403)
 }

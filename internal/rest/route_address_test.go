@@ -18,7 +18,7 @@ func TestAnAddressIsThatOfOneUsersOnlyDriver(t *testing.T) {
 		id := c.submitAs("olga", "finance", "sql")
 		assert.Contains(t, ask("olga", "name=sql"), "200 ", id, "QUEUED")
 		assert.NotContains(t, ask("olga", "name=sql"), `"address"`)
-		c.launchDriver(id, &fsm.Status{State: int32(fsm.TaskRunning)})
+		c.launchDriver(id, &fsm.Status{State: int32(fsmpb.TaskRunning)})
 		d, _ := c.state.Driver(id)
 		assert.Contains(t, ask("mia", "name=sql&user=olga"), id, `"`+d.Current().AgentHost+`"`, `"address"`)
 		assert.Contains(t, ask("mia", "name=sql"), "404 ", "name that user")
@@ -29,7 +29,7 @@ func TestAnAddressIsThatOfOneUsersOnlyDriver(t *testing.T) {
 
 		second := c.submitAs("olga", "finance", "sql")
 		assert.Contains(t, ask("olga", "name=sql"), "409 ", id, second)
-		c.must(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+		c.must(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 		assert.Contains(t, ask("olga", "name=sql"), "200 ", second)
 	})(t)
 }
@@ -42,7 +42,7 @@ func TestNoAddressIsGivenWhereAnotherServerMayListen(t *testing.T) {
 		id := c.submitAs("eve", "default", "connect")
 		c.launchDriver(id, nil)
 		assert.NotContains(t, ask(), "agent.example")
-		c.must(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(fsm.TaskRunning)}}})
+		c.must(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: id, State: int32(fsmpb.TaskRunning)}}})
 		c.launchDriver(c.submitAs("olga", "finance", "batch"), nil)
 		assert.Contains(t, ask(), "200 ", `"agent.example:15002"`)
 
@@ -52,7 +52,7 @@ func TestNoAddressIsGivenWhereAnotherServerMayListen(t *testing.T) {
 		assert.NotContains(t, ask(), other)
 		withJar := c.ask("olga", http.MethodGet, "/v1/address?name=connect-private", "")
 		assert.Contains(t, withJar, "409 ", "is unknown", "spark.connect.grpc.binding.port")
-		c.must(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: other, State: int32(fsm.TaskFailed)}}})
+		c.must(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: other, State: int32(fsmpb.TaskFailed)}}})
 		assert.Contains(t, ask(), "200 ", `"agent.example:15002"`)
 
 		c.state.Recover(time.Now())

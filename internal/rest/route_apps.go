@@ -1,148 +1,161 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"net/http"
-	"net/url"
+	"strconv"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/apps"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/routing"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/sse"
 )
 
-// The handlers of /v1/apps are in package apps, which cannot import this package. This file connects the two: appNode
-// presents the server to that package, and appExchange presents a request.
+// The files route_apps*.go serve applications in client mode: everything under /v1/apps. Their drivers request executors
+// and follow a stream of events or, in fine-grained mode, exchange offers and tasks. Config.Applications carries out the
+// requests, and docs/reference/applications-api.md describes them for clients. This file has the routes, the reads and
+// the error responses.
 
-// Applications hosts applications in client mode.
-type Applications interface{ apps.Host }
-
-// appNode adapts the server to apps.Node and routing.Server. apps.New mounts the routes of client mode on it.
-type appNode struct {
-	Dispatcher
-	srv *Server
-}
-
-var (
-	_ routing.Server[apps.Exchange] = appNode{}
-	_ routing.Exchange              = appExchange{}
-)
-
-// Mount implements routing.Server. It converts the routes and stores them in Server.appRoutes, for the route table.
-func (n appNode) Mount(routes []routing.Route[apps.Exchange]) {
-	for _, r := range routes {
-		methods := make(map[string]func(*exchange))
-		for method, handle := range r.Methods {
-			methods[method] = n.srv.appHandler(handle)
-		}
-		n.srv.appRoutes = append(n.srv.appRoutes, &route{
-			name: r.Name, path: r.Path, role: r.Role, readable: r.Readable, private: r.Private,
-			stream: r.Stream, large: r.Large, noAudit: r.NoAudit, journalEvent: r.Event, methods: methods, parameters: r.Parameters,
-		})
+// appRoutes returns the routes below /v1/apps.
+//
+// An application's secret opens every route below its own /v1/apps/{id}, whatever the role. So fsm.RoleOperate here
+// means that only the driver and operators may use the route. force-stop is the exception: its handler rejects the
+// driver.
+func appRoutes() []*route {
+	get := func(h func(*exchange) error) map[string]func(*exchange) { return onGet(appHandler(h)) }
+	post := func(h func(*exchange) error) map[string]func(*exchange) { return onPost(appHandler(h)) }
+	only := func(method string, h func(*exchange) error) map[string]func(*exchange) {
+		return map[string]func(*exchange){method: appHandler(h)}
+	}
+	return []*route{
+		{
+			name: "apps", path: "/v1/apps", role: fsm.RoleSubmit, readable: true, parameters: []string{"consistency", "wait"},
+			methods: withMethod(get((*exchange).listApps), http.MethodPost, appHandler((*exchange).registerApp)),
+		},
+		{
+			name: "app", path: "/v1/apps/{id}", role: fsm.RoleSubmit, readable: true, parameters: []string{"reason"},
+			methods:      withMethod(get((*exchange).getApp), http.MethodDelete, appHandler((*exchange).stopApp)),
+			journalEvent: fsmpb.JournalAppStopped,
+		},
+		{
+			name: "app-force-stop", path: "/v1/apps/{id}/force-stop", role: fsm.RoleOperate, parameters: []string{"reason"},
+			methods: post((*exchange).forceStopApp), journalEvent: fsmpb.JournalAppStopped,
+		},
+		{name: "app-executors", path: "/v1/apps/{id}/executors", role: fsm.RoleRead, methods: get((*exchange).listExecutors)},
+		{
+			name: "executor-logs", path: "/v1/apps/{id}/executors/{executor}/logs", role: fsm.RoleRead, private: true, stream: true,
+			methods: only(http.MethodGet, (*exchange).getExecutorLogs),
+		},
+		{
+			name: "executor-failure", path: "/v1/apps/{id}/executors/{executor}/failure", role: fsm.RoleRead,
+			methods: get((*exchange).getExecutorFailure),
+		},
+		{
+			name: "app-events", path: "/v1/apps/{id}/events", role: fsm.RoleOperate, stream: true,
+			methods: only(http.MethodGet, (*exchange).streamAppEvents), noAudit: true,
+		},
+		{name: "app-totals", path: "/v1/apps/{id}/totals", role: fsm.RoleOperate, methods: only(http.MethodPut, (*exchange).setAppTotals)},
+		{name: "app-kill", path: "/v1/apps/{id}/kill", role: fsm.RoleOperate, methods: post((*exchange).killExecutors)},
+		{
+			name: "app-exclude", path: "/v1/apps/{id}/exclude", role: fsm.RoleOperate,
+			methods: post((*exchange).excludeHost), journalEvent: fsmpb.JournalHostExcluded,
+		},
+		{
+			name: "app-admit", path: "/v1/apps/{id}/admit", role: fsm.RoleOperate,
+			methods: post((*exchange).admitHost), journalEvent: fsmpb.JournalHostAdmitted,
+		},
+		{
+			name: "app-tasks", path: "/v1/apps/{id}/tasks", role: fsm.RoleOperate, stream: true,
+			methods: post((*exchange).streamTasks), noAudit: true,
+		},
+		{
+			name: "app-tasks-answer", path: "/v1/apps/{id}/tasks/answer", role: fsm.RoleOperate,
+			methods: post((*exchange).answerTasks), noAudit: true, large: true,
+		},
+		{
+			name: "app-heartbeat", path: "/v1/apps/{id}/heartbeat", role: fsm.RoleOperate,
+			methods: post((*exchange).commitAppHeartbeat), noAudit: true,
+		},
 	}
 }
 
-// appHandler adapts a handler of package apps to this server, and sends the error that the handler returns. On a node
-// that hosts no applications, the routes still exist, so that clients learn why they don't work.
-func (s *Server) appHandler(handle func(apps.Exchange) error) func(*exchange) {
-	if s.cfg.Applications == nil {
-		return rejectAppRequest
-	}
+// appHandler returns a handler that calls handle, which either responds or returns an error for failApp. On a node that
+// hosts no applications, the routes still exist, so that clients learn why they don't work.
+func appHandler(handle func(*exchange) error) func(*exchange) {
 	return func(x *exchange) {
-		if err := handle(appExchange{x}); err != nil {
+		if x.srv.apps == nil {
+			x.fail(notImplemented("This node was started with --backends=false and hosts no applications in client mode."))
+			return
+		}
+		if err := handle(x); err != nil {
 			x.failApp(err)
 		}
 	}
 }
 
-// rejectAppRequest is the handler of all routes of client mode if Config.Applications is nil.
-func rejectAppRequest(x *exchange) {
-	x.fail(notImplemented("This node was started with --backends=false and hosts no applications in client mode."))
-}
-
-// appExchange adapts an exchange to apps.Exchange and routing.Exchange, which document its methods.
-type appExchange struct{ x *exchange }
-
-func (a appExchange) Context() context.Context { return a.x.r.Context() }
-func (a appExchange) Query() url.Values        { return a.x.r.URL.Query() }
-func (a appExchange) ID() string               { return a.x.target }
-func (a appExchange) Executor() string         { return a.x.executorID }
-func (a appExchange) Decode(v any) error       { return a.x.decodeBody(v).asError() }
-func (a appExchange) Enter() error             { return a.x.admit().asError() }
-func (a appExchange) Leave()                   { a.x.releaseSlot() }
-func (a appExchange) SetDetail(text string)    { a.x.journalDetail = text }
-func (a appExchange) Reply(v any)              { a.x.replyJSON(v) }
-func (a appExchange) SetChange(text string)    { a.x.journalChange = text }
-
-func (a appExchange) RequireLogin() error { return a.x.requireLogin().asError() }
-func (a appExchange) RequireOwner() error { return a.x.checkAppOwner().asError() }
-
-func (a appExchange) BeginRead() (dispatcher.Consistency, error) {
-	c, f := a.x.consistency()
-	if f == nil {
-		f = a.x.admit()
+// serveAppRead admits a read, calls find with the state at the requested consistency, and responds with its result.
+func (x *exchange) serveAppRead(find func(*fsm.View) (any, error)) error {
+	c, f := x.admitRead()
+	if f != nil {
+		return f
 	}
-	return c, f.asError()
-}
-
-func (a appExchange) BeginChange() (dispatcher.Request, error) {
-	r, f := a.x.admitChange()
-	return r, f.asError()
-}
-
-func (a appExchange) CheckFramework(app *api.Application) error {
-	return a.x.checkFramework(app).asError()
-}
-func (a appExchange) FromDriver(app *fsm.App) bool { return a.x.isDriverOf(app) }
-
-// ReplyRegistered responds with status 201 for a new application, and 200 for a known one.
-func (a appExchange) ReplyRegistered(app api.AppRegistration, known bool) {
-	a.x.target = app.ID // for the audit log, since the path has no id
-	a.x.w.Header().Set("Location", "/v1/apps/"+url.PathEscape(app.ID))
-	status := http.StatusCreated
-	if known {
-		status = http.StatusOK
+	v, err := x.srv.service.View(x.r.Context(), c)
+	if err != nil {
+		return err
 	}
-	a.x.replyJSONStatus(status, app)
-}
-
-func (a appExchange) Position() (next uint64, given bool, err error) {
-	if next, given, err = sse.Position(a.x.r); err != nil {
-		err = badRequest("%s", err)
+	reply, err := find(v)
+	if err != nil {
+		return err
 	}
-	return next, given, err
+	x.replyJSON(reply)
+	return nil
 }
 
-// Stream takes a slot of Limits.MaxAppStreams. The function that it returns releases the slot.
-func (a appExchange) Stream(changes sse.Source, v sse.View) (*sse.Stream, func(), error) {
-	release, f := a.x.acquireStream(a.x.srv.appStreams, "event streams of applications")
-	return a.x.newEventStream(changes, v), release, f.asError()
+// listApps handles GET /v1/apps. With a period, it also searches the history.
+func (x *exchange) listApps() error {
+	var q query.AppQuery
+	var err error
+	if q.Period, err = query.ParsePeriod(x.r.URL.Query(), time.UTC); err != nil {
+		return malformedError(err.Error())
+	}
+	if q.Before, err = strconv.ParseUint(cmp.Or(x.r.URL.Query().Get("cursor"), "0"), 10, 64); err != nil {
+		return malformedError("invalid cursor")
+	}
+	return x.serveAppRead(func(v *fsm.View) (any, error) { return q.Page(v, x.srv.apps.Apps(v)), nil })
 }
 
-// Connect takes its slot from the same limit as Stream, Limits.MaxAppStreams.
-func (a appExchange) Connect() (routing.Connection, func(), error) {
-	x := a.x
-	release, f := x.acquireStream(x.srv.appStreams, "connections of drivers")
-	return routing.Connection{
-		ResponseWriter: x.w,
-		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
-		Authenticate:   func() error { return x.reauthenticate().asError() },
-		Stopping:       x.srv.stopping,
-	}, release, f.asError()
-}
-
-// SendOutput serves an executor's output with the code that serves a driver's.
-func (a appExchange) SendOutput(find routing.FindTask) {
-	a.x.serveLogs(func(l *logStream, v *fsm.View) (routing.Task, *failure) {
-		t, err := find(v, l.query.file)
-		if err != nil {
-			return t, classifyApp(err, false)
+// getApp handles GET /v1/apps/{id}. If the application may lack executors, the response also says why.
+func (x *exchange) getApp() error {
+	return x.serveAppRead(func(v *fsm.View) (any, error) {
+		st, err := x.srv.apps.App(v, x.target)
+		if err == nil && (st.MayLack() || query.DescribePreemption(v, st.ID) != "") {
+			st.Waiting = x.srv.service.WaitingApp(x.r.Context(), st.ID)
 		}
-		return t, nil
+		return st, err
 	})
+}
+
+// listExecutors handles GET /v1/apps/{id}/executors.
+func (x *exchange) listExecutors() error {
+	return x.serveAppRead(func(v *fsm.View) (any, error) { return x.srv.apps.Executors(v, x.target) })
+}
+
+// appStatus returns the status of an application.
+func (s *Server) appStatus(ctx context.Context, id string, c dispatcher.Consistency) (api.AppStatus, error) {
+	v, err := s.service.View(ctx, c)
+	if err != nil {
+		return api.AppStatus{}, err
+	}
+	return s.apps.App(v, id)
+}
+
+// malformedError returns the error for an invalid request, which the server sends with status 400.
+func malformedError(message string) error {
+	return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: message}
 }
 
 // noSuchApp returns the failure for an application that doesn't exist.

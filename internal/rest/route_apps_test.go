@@ -330,7 +330,7 @@ func TestADriversOwnExclusionsAreNotInTheJournal(t *testing.T) {
 
 func TestWithoutASecretOnlyTheUserWhoRegisteredCountsAsTheDriver(t *testing.T) {
 	h := newHost()
-	h.apply("", fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "old"}, FailoverTimeoutMs: 4000})
+	h.apply("", fsmpb.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "old"}, FailoverTimeoutMs: 4000})
 	status := statusOf(guardedHost(t, h), "DELETE /v1/apps/old?reason=enough", "", "Authorization", "Bearer "+annsToken)
 	assert.Equal(t, "status", status, 200)
 	st, err := h.apps.App(h.state.View(), "old")

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -235,7 +235,7 @@ func (x *exchange) failAdmin(err error) {
 }
 
 // saveSnapshot handles GET /v1/cluster/snapshot, which streams an archive of the whole state. A client that accepts
-// checksummed.MediaType gets the archive with a checksum.
+// httpclient.ChecksummedType gets the archive with a checksum.
 func (x *exchange) saveSnapshot() {
 	a, f := x.admin()
 	if f != nil {
@@ -244,8 +244,8 @@ func (x *exchange) saveSnapshot() {
 	}
 	w := &streamWriter{x: x}
 	save := func(w io.Writer) error { return x.writeBackup(a, w) }
-	if strings.HasPrefix(x.r.Header.Get("Accept"), checksummed.MediaType) {
-		w.mediaType, save = checksummed.MediaType, checksummed.WithChecksum(save)
+	if strings.HasPrefix(x.r.Header.Get("Accept"), httpclient.ChecksummedType) {
+		w.mediaType, save = httpclient.ChecksummedType, httpclient.WithArchiveChecksum(save)
 	}
 	err := save(w)
 	switch {

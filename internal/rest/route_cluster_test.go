@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -149,8 +149,9 @@ func TestAFailedSnapshotAbortsTheConnection(t *testing.T) {
 
 func TestTheJournalListsClusterEvents(t *testing.T) {
 	n := newNode()
-	n.apply("", fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalLeaderElected, Node: "n1", Message: "term 2"}})
-	n.apply("", fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalNodeUnhealthy, Node: "n2"}})
+	n.apply("", fsmpb.NumberRecordEvent,
+		&fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalLeaderElected, Node: "n1", Message: "term 2"}})
+	n.apply("", fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalNodeUnhealthy, Node: "n2"}})
 	n.fail(raftstore.ErrNoLeader)
 	events := get[api.Journal](t, newServer(t, testConfig(), n), "/v1/cluster/events").Events
 	if len(events) != 2 || events[0].String() != "node unhealthy: n2" || events[1].String() != "leader elected: n1, term 2" {
@@ -191,8 +192,8 @@ func TestAFailedComparisonDoesNotLookLikeAgreement(t *testing.T) {
 
 func TestASnapshotEndsInAChecksumOnRequest(t *testing.T) {
 	s := newServer(t, testConfig(), &adminNode{node: newNode(), text: "archive"})
-	w := do(s, http.MethodGet, "/v1/cluster/snapshot", "", "Accept", checksummed.MediaType)
-	if err := checksummed.Copy(io.Discard, w.Body); err != nil || w.Header().Get("Content-Type") != checksummed.MediaType {
+	w := do(s, http.MethodGet, "/v1/cluster/snapshot", "", "Accept", httpclient.ChecksummedType)
+	if err := httpclient.CopyChecksummed(io.Discard, w.Body); err != nil || w.Header().Get("Content-Type") != httpclient.ChecksummedType {
 		t.Errorf("got %v with the headers %v, want a checksum", err, w.Header())
 	}
 }

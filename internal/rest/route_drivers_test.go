@@ -32,7 +32,7 @@ func get[T any](t *testing.T, s http.Handler, path string) T {
 }
 
 func (n *node) submitNamed(name, queue string) string {
-	return n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+	return n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "driver-20261122112319-", Name: name, MainClass: "org.example." + name, Queue: queue, User: "ann",
 	}).DriverId
 }
@@ -49,7 +49,7 @@ func TestDriversAreListedLatestFirstAndFiltered(t *testing.T) {
 	n.submitNamed("A", "")
 	b := n.submitNamed("B", "gold")
 	n.submitNamed("C", "gold")
-	n.launchDriver(b, &fsm.Status{State: int32(fsm.TaskRunning)})
+	n.launchDriver(b, &fsm.Status{State: int32(fsmpb.TaskRunning)})
 	s := newServer(t, testConfig(), n)
 	for query, want := range map[string][]string{
 		"":                                {"C", "B", "A"},
@@ -89,10 +89,10 @@ func TestDriversAreFoundByLabelAndCause(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Name: labels, Spec: spec})
+		n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Name: labels, Spec: spec})
 	}
 	failed := n.submitNamed("F", "")
-	n.launchDriver(failed, &fsm.Status{State: int32(fsm.TaskFailed), Message: "no disk 7 on sda"})
+	n.launchDriver(failed, &fsm.Status{State: int32(fsmpb.TaskFailed), Message: "no disk 7 on sda"})
 	for query, want := range map[string]int{
 		"?label=team:etl": 2, "?label=team": 2, "?label=team:etl&label=env": 1, "?label=team:etl,+env:prod": 1, "?label=a%5C,b:c": 1, "?label=path:a:b": 1, "?label=etl": 0, "?label=tea": 0, "?label=env:prod&label=path": 0,
 		"?cause=no+disk+5+on+sda": 1, "?cause=no+disk": 0, "?cause=no+disk+%E2%80%A6+on+sda&user=ann": 1,
@@ -123,7 +123,7 @@ func TestQueuesAreListedByPriority(t *testing.T) {
 
 func TestAListSaysWhatItsDriversWaitFor(t *testing.T) {
 	n := newNode()
-	n.launchDriver(n.submitNamed("A", ""), &fsm.Status{State: int32(fsm.TaskRunning)})
+	n.launchDriver(n.submitNamed("A", ""), &fsm.Status{State: int32(fsmpb.TaskRunning)})
 	n.submitNamed("B", "")
 	s := newServer(t, testConfig(), n)
 	for query, want := range map[string]string{"": "", "?why=true": testPlacement().Reason} {
@@ -148,11 +148,11 @@ func TestWrongListParametersAreNamed(t *testing.T) {
 
 func TestADriverIsShownWithAllItsAttempts(t *testing.T) {
 	n := newNode()
-	id := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+	id := n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "d-", Name: "n", Supervise: true, Spec: []byte("app.jar\na\nb"),
 	}).DriverId
 	n.launchDriver(id, &fsm.Status{
-		State: int32(fsm.TaskFailed), Message: "exit 1", HasReason: true, Reason: 11, HasSource: true, Source: 1, Timestamp: 1700000000.5,
+		State: int32(fsmpb.TaskFailed), Message: "exit 1", HasReason: true, Reason: 11, HasSource: true, Source: 1, Timestamp: 1700000000.5,
 	})
 	s := newServer(t, testConfig(), n)
 	d := get[api.Driver](t, s, "/v1/drivers/"+id)
@@ -207,7 +207,7 @@ func TestADriverLinksToTheHistoryServerOnceItHasEnded(t *testing.T) {
 	if got := do(s, "GET", "/v1/drivers/"+id, "").Body.String(); strings.Contains(got, link) {
 		t.Errorf("while it runs: got %s, want no link", got)
 	}
-	n.end(id, fsm.TaskFinished)
+	n.end(id, fsmpb.TaskFinished)
 	if got := do(s, "GET", "/v1/drivers/"+id, "").Body.String(); !strings.Contains(got, link) {
 		t.Errorf("got %s, want %s", got, link)
 	}
@@ -232,10 +232,10 @@ func TestOnlyAStaleListOfStuckDriversDoesWithoutTheLeader(t *testing.T) {
 func TestAListWithAPeriodSearchesTheHistoryAndSaysIfThatIsIncomplete(t *testing.T) {
 	n := newNode()
 	n.set = fsm.CommandVersion
-	n.apply("", fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10, HistoryMib: 1})
+	n.apply("", fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10, HistoryMib: 1})
 	s := newServer(t, testConfig(), n)
 	end := func(name string) {
-		n.apply("", fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submitNamed(name, "")})
+		n.apply("", fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submitNamed(name, "")})
 	}
 	list := func(query string) string { return do(s, "GET", "/v1/drivers?name=first"+query, "").Body.String() }
 	end("first")
@@ -252,10 +252,10 @@ func TestAListWithAPeriodSearchesTheHistoryAndSaysIfThatIsIncomplete(t *testing.
 func TestAnOutcomeSaysWhyItCannotBeResubmittedAndHasNoOutput(t *testing.T) {
 	n := newNode()
 	n.set = fsm.CommandVersion
-	n.apply("", fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10})
+	n.apply("", fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10})
 	first := n.submitNamed("first", "")
-	n.apply("", fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: first})
-	n.apply("", fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submitNamed("second", "")})
+	n.apply("", fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: first})
+	n.apply("", fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submitNamed("second", "")})
 	expect(t, n, []expectation{
 		{"POST", "/v1/drivers/" + first + "/resubmit", "", 404, "cannot be resubmitted"},
 		{"GET", "/v1/drivers/" + first + "/logs", "", 404, "Only the outcome"},

@@ -2,14 +2,12 @@ package rest
 
 import (
 	"cmp"
-	"net/http"
 	"sort"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/sse"
 )
 
 // eventTypes maps the kinds of changes in the feed to the event types of the API.
@@ -46,8 +44,8 @@ func (x *exchange) streamEvents() {
 	}
 	v := &clusterView{x: x, replaying: next < feed.Next()}
 	st := x.newEventStream(feed, v)
-	st.Next, st.Check = next, v.check
-	st.Pause = func() time.Duration {
+	st.next, st.check = next, v.check
+	st.pause = func() time.Duration {
 		return min(time.Duration(x.srv.eventStreams.InUse()-1)*batchDelayPerReader, maxBatchDelay)
 	}
 	if st.Open() == nil {
@@ -55,29 +53,25 @@ func (x *exchange) streamEvents() {
 	}
 }
 
-// newEventStream returns a stream that shows changes through v and writes to the response. It sends nothing yet.
-func (x *exchange) newEventStream(changes sse.Source, v sse.View) *sse.Stream {
-	return &sse.Stream{Response: x.eventResponse(), Feed: changes, View: v}
-}
-
-// eventResponse returns the response for a stream of events. The stream checks the client's credentials again at each
-// heartbeat and, if a queue is private, before each batch.
-func (x *exchange) eventResponse() sse.Response {
-	return sse.Response{
-		ResponseWriter: x.w,
-		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
-		Allowed:        func() bool { return x.reauthenticate() == nil },
-		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat, Stopping: x.srv.stopping,
-		Check: func() bool { _, f := x.recheck(); return f == nil },
+// newEventStream returns a stream that shows changes through v and writes to the response. It sends nothing yet. The
+// stream checks the client's credentials again at each heartbeat and, if a queue is private, before each batch.
+func (x *exchange) newEventStream(changes sseSource, v sseView) *sseStream {
+	return &sseStream{
+		w: x.w, feed: changes, view: v,
+		beforeWrite: x.beginWrite,
+		allowed:     func() bool { return x.reauthenticate() == nil },
+		heartbeat:   x.srv.cfg.Limits.EventHeartbeat,
+		stopping:    x.srv.stopping,
+		check:       func() bool { _, f := x.recheck(); return f == nil },
 	}
 }
 
 // firstChange returns the number of the first change to send. Without a position in the request, that is the next
 // change to occur. The position 0 asks for all changes that the feed still has.
 func (x *exchange) firstChange(feed *fsm.Feed) (uint64, *failure) {
-	next, given, err := sse.Position(x.r)
-	if err != nil {
-		return 0, badRequest("%s", err)
+	next, given, f := x.streamPosition()
+	if f != nil {
+		return 0, f
 	}
 	if !given {
 		next = feed.Next()
@@ -96,7 +90,7 @@ func oldestChange(feed *fsm.Feed) uint64 {
 	}))
 }
 
-// clusterView is the sse.View of GET /v1/events. It shows every change that the reader may see.
+// clusterView is the sseView of GET /v1/events. It shows every change that the reader may see.
 type clusterView struct {
 	x          *exchange
 	seen       *fsm.View // decides what the current batch shows; nil if it shows everything
@@ -112,15 +106,15 @@ func (v *clusterView) check() bool {
 }
 
 // Reset skips to the end of the feed, and tells the reader that it has missed changes.
-func (v *clusterView) Reset(st *sse.Stream) {
+func (v *clusterView) Reset(st *sseStream) {
 	v.lastHidden = 0
-	st.Next = st.Feed.Next()
-	st.Append(st.Next-1, api.EventReset, api.Event{Type: api.EventReset, Change: st.Next - 1})
+	st.next = st.feed.Next()
+	st.Append(st.next-1, api.EventReset, api.Event{Type: api.EventReset, Change: st.next - 1})
 }
 
 // Show appends the event for c, which is encoded only once for all readers. Of a hidden change, it appends only the
 // number, so that the reader's position does not drop out of the feed.
-func (v *clusterView) Show(st *sse.Stream, c *fsm.Change) {
+func (v *clusterView) Show(st *sseStream, c *fsm.Change) {
 	if v.seen != nil && !v.seen.ShowsChange(c) {
 		st.AppendHeartbeat(c.Number)
 		v.lastHidden = c.Number
@@ -129,13 +123,13 @@ func (v *clusterView) Show(st *sse.Stream, c *fsm.Change) {
 	v.lastHidden = 0
 	st.AppendEncoded(c.Number, v.x.srv.encodedEvents.Get(c, func(c *fsm.Change) []byte {
 		e := eventOf(c, v.x.redactor())
-		return sse.Encode(e.Type, e)
+		return encodeSSE(e.Type, e)
 	}))
 }
 
 // Idle appends an event if a replay has ended with a hidden change. A client that reads up to the Change of a list, as
 // 'events DRIVER-ID' does in all releases, would otherwise keep waiting for it.
-func (v *clusterView) Idle(st *sse.Stream) {
+func (v *clusterView) Idle(st *sseStream) {
 	if v.replaying && v.lastHidden != 0 {
 		e := api.Event{Type: api.EventCluster, Change: v.lastHidden, At: query.Time(time.Now().UnixMilli()), Event: "changes hidden"}
 		st.Append(e.Change, e.Type, e)
@@ -144,13 +138,13 @@ func (v *clusterView) Idle(st *sse.Stream) {
 }
 
 // Tick is never called, because the stream has no ticks.
-func (*clusterView) Tick(*sse.Stream) {}
+func (*clusterView) Tick(*sseStream) {}
 
 // Beat appends a heartbeat. It also ends the stream if this node knows no leader: the node may be cut off, and the
 // reader should switch to a more current one.
-func (v *clusterView) Beat(st *sse.Stream) {
-	st.AppendHeartbeat(sse.NoID)
-	st.Done = v.x.srv.service.Leader() == ""
+func (v *clusterView) Beat(st *sseStream) {
+	st.AppendHeartbeat(sseNoID)
+	st.done = v.x.srv.service.Leader() == ""
 }
 
 // eventOf converts a change to its API form, with secrets redacted.

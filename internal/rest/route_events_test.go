@@ -95,7 +95,7 @@ func TestEventsFollowTheChanges(t *testing.T) {
 	if e := all.next(); e.Type != api.EventDriver || e.ID != id || e.To != "QUEUED" || e.Driver == nil || e.Driver.Name != "a" {
 		t.Errorf("got event %+v, want the queued driver %s, named a", e, id)
 	}
-	n.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n2"}})
+	n.apply("", fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n2"}})
 	if e := all.next(); e.Type != api.EventNode || e.ID != "n2" || e.Driver != nil {
 		t.Errorf("got event %+v, want one about node n2, without a driver", e)
 	}
@@ -131,7 +131,7 @@ func TestWithoutAPositionEventsBeginNow(t *testing.T) {
 func TestAReaderThatFellBehindGetsAReset(t *testing.T) {
 	n := newNode()
 	for i := range 8300 { // more than the feed holds
-		n.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n2", Version: fmt.Sprint(i)}})
+		n.apply("", fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n2", Version: fmt.Sprint(i)}})
 	}
 	addr := listen(t, newServer(t, testConfig(), n))
 	last := n.state.Feed().Next() - 1
@@ -142,7 +142,7 @@ func TestAReaderThatFellBehindGetsAReset(t *testing.T) {
 	if e := r.next(); e.Type != api.EventReset || e.Change != last {
 		t.Fatalf("first event %+v, want a reset to %d", e, last)
 	}
-	n.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n3"}})
+	n.apply("", fsmpb.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n3"}})
 	if e := r.next(); e.Change != last+1 || e.Type != api.EventNode {
 		t.Errorf("after the reset: got %+v, want a node event as change %d", e, last+1)
 	}
@@ -217,7 +217,7 @@ func TestStreamsAreLimitedAndEndWithTheServer(t *testing.T) {
 
 // The state only says why a driver has ended for good.
 func TestARetryHasItsReason(t *testing.T) {
-	last := &fsm.Status{State: int32(fsm.TaskFailed), Message: "exited"}
+	last := &fsm.Status{State: int32(fsmpb.TaskFailed), Message: "exited"}
 	d := &fsm.Driver{State: fsm.DriverRetrying, Attempts: []*fsm.Attempt{{Last: last}}, NextAttempt: 1}
 	if e := eventOf(&fsm.Change{Kind: fsm.ChangeDriver, Event: fsm.EventRetry, Driver: d}, nil); e.Reason != "exited" {
 		t.Errorf("got %+v, want the reason 'exited'", e)

@@ -6,15 +6,15 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // This file serves the import of drivers from another dispatcher, such as Spark's. A client sends the drivers in
-// requests of up to api.MaxImport each, and then completes the import, after which the cluster subscribes to Mesos with
+// requests of up to importapi.MaxDrivers each, and then completes the import, after which the cluster subscribes to Mesos with
 // the other dispatcher's framework id. Every step may be repeated.
 
 // importDrivers handles POST /v1/admin/import. A request has up to three steps, which commit separately: it imports its
@@ -34,7 +34,7 @@ func (x *exchange) importDrivers() {
 		x.failWith(err)
 		return
 	}
-	out := api.ImportResponse{FrameworkID: req.FrameworkID, Drivers: make([]api.ImportOutcome, 0, len(req.Drivers))}
+	out := importapi.Response{FrameworkID: req.FrameworkID, Drivers: make([]importapi.DriverOutcome, 0, len(req.Drivers))}
 	anyRefused := false
 	for _, o := range outcomes {
 		anyRefused = anyRefused || o.Err != nil
@@ -52,6 +52,9 @@ func (x *exchange) importDrivers() {
 			return
 		}
 		out.Complete = true
+	}
+	if req.DryRun {
+		x.outcome = notExecuted // which also keeps it out of the journal
 	}
 	x.replyJSON(out)
 }
@@ -97,7 +100,7 @@ func (n *listLength) UnmarshalJSON(data []byte) error {
 }
 
 // readImport decodes and validates the body of an import request.
-func (x *exchange) readImport() (*api.ImportRequest, *failure) {
+func (x *exchange) readImport() (*importapi.Request, *failure) {
 	body, release, f := x.readBody()
 	if f != nil {
 		return nil, f
@@ -106,10 +109,10 @@ func (x *exchange) readImport() (*api.ImportRequest, *failure) {
 	// A driver takes far more memory than other values, so count them before they are decoded.
 	var counted struct{ Drivers listLength }
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&counted) // the decoder below reports errors
-	if counted.Drivers > api.MaxImport {
-		return nil, badRequest("%d drivers; the limit per request is %d", counted.Drivers, api.MaxImport)
+	if counted.Drivers > importapi.MaxDrivers {
+		return nil, badRequest("%d drivers; the limit per request is %d", counted.Drivers, importapi.MaxDrivers)
 	}
-	req := new(api.ImportRequest)
+	req := new(importapi.Request)
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields() // a field that this node doesn't know would be lost silently
 	if err := d.Decode(req); err != nil {
@@ -120,14 +123,14 @@ func (x *exchange) readImport() (*api.ImportRequest, *failure) {
 		return nil, badRequest("the body contains more than one value")
 	case req.FrameworkID == "":
 		return nil, badRequest("'frameworkId' is missing")
-	case req.LeftOut != nil && len(req.LeftOut.Digests) > api.MaxImport:
-		return nil, badRequest("'leftOut' lists %d drivers; the limit per request is %d", len(req.LeftOut.Digests), api.MaxImport)
+	case req.LeftOut != nil && len(req.LeftOut.Digests) > importapi.MaxDrivers:
+		return nil, badRequest("'leftOut' lists %d drivers; the limit per request is %d", len(req.LeftOut.Digests), importapi.MaxDrivers)
 	}
 	return req, nil
 }
 
-// importedDriver converts a driver from its API form to the one that the Importer takes.
-func importedDriver(d *api.ImportDriver) dispatcher.ImportedDriver {
+// importedDriver converts a driver from its API form to the one that Dispatcher.Import takes.
+func importedDriver(d *importapi.Driver) dispatcher.ImportedDriver {
 	out := dispatcher.ImportedDriver{
 		ID: d.ID, SubmittedMs: d.SubmittedMs,
 		Submission: launch.Submission{
@@ -153,14 +156,14 @@ func importedDriver(d *api.ImportDriver) dispatcher.ImportedDriver {
 	return out
 }
 
-// importOutcome converts the Importer's outcome for one driver to its API form.
-func importOutcome(o dispatcher.ImportOutcome) api.ImportOutcome {
-	out := api.ImportOutcome{ID: o.DriverID, Outcome: api.ImportImported, Warnings: o.Warnings}
+// importOutcome converts the outcome of Dispatcher.Import for one driver to its API form.
+func importOutcome(o dispatcher.ImportOutcome) importapi.DriverOutcome {
+	out := importapi.DriverOutcome{ID: o.DriverID, Outcome: importapi.Imported, Warnings: o.Warnings}
 	switch {
 	case o.Err != nil:
-		out.Outcome, out.Reason = api.ImportRefused, o.Err.Error()
+		out.Outcome, out.Reason = importapi.Refused, o.Err.Error()
 	case o.Known:
-		out.Outcome = api.ImportKnown
+		out.Outcome = importapi.Known
 	}
 	return out
 }

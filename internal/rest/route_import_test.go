@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -23,7 +23,10 @@ type importing struct {
 	took     []dispatcher.ImportedDriver
 	trials   int
 	complete []string
+	events   int // in the journal
 }
+
+func (n *importing) Record(*fsm.ClusterEvent) { n.events++ }
 
 func (n *importing) Import(_ context.Context, framework string, all []dispatcher.ImportedDriver, dryRun bool) (outcomes []dispatcher.ImportOutcome, err error) {
 	if n.err != nil {
@@ -55,11 +58,11 @@ func (n *importing) CompleteImport(_ context.Context, framework string) error {
 	return n.err
 }
 
-func (n *importing) ImportRecord(context.Context) (*api.ImportRecord, error) {
-	return &api.ImportRecord{Entries: []api.ImportEntry{}}, n.err
+func (n *importing) ImportRecord(context.Context) (*importapi.Record, error) {
+	return &importapi.Record{Entries: []importapi.Entry{}}, n.err
 }
 
-func (n *importing) RecordLeftOut(_ context.Context, _ string, in api.ImportLeftOut) error {
+func (n *importing) RecordLeftOut(_ context.Context, _ string, in importapi.LeftOut) error {
 	if _, unnamed := in.Digests[""]; unnamed {
 		return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: "a driver has no id"}
 	}
@@ -82,17 +85,19 @@ func TestAnImportReportsTheOutcomeOfEachDriver(t *testing.T) {
 	s := newServer(t, testConfig(), n)
 	for _, c := range []struct {
 		name, body string
-		want       api.ImportResponse
+		want       importapi.Response
 	}{
 		{"trial", `{"frameworkId":"fw","dryRun":true,"complete":true,"drivers":[` + driverJSON("a", "bad") + `]}`,
-			api.ImportResponse{FrameworkID: "fw", Drivers: []api.ImportOutcome{{ID: "a", Outcome: "imported"},
+			importapi.Response{FrameworkID: "fw", Drivers: []importapi.DriverOutcome{{ID: "a", Outcome: "imported"},
 				{ID: "bad", Outcome: "refused", Reason: (&launch.InvalidError{Key: "spark.mesos.dispatcher.queue", Value: "x", Reason: "not declared"}).Error()}}}},
 		{"each outcome", `{"frameworkId":"fw","drivers":[` + driverJSON("a", "known", "warned") + `]}`,
-			api.ImportResponse{FrameworkID: "fw", Drivers: []api.ImportOutcome{{ID: "a", Outcome: "imported"}, {ID: "known", Outcome: "known"}, {ID: "warned", Outcome: "imported", Warnings: []string{"careful"}}}}},
-		{"end", `{"frameworkId":"fw","complete":true}`, api.ImportResponse{FrameworkID: "fw", Complete: true, Drivers: []api.ImportOutcome{}}},
+			importapi.Response{FrameworkID: "fw", Drivers: []importapi.DriverOutcome{{ID: "a", Outcome: "imported"},
+				{ID: "known", Outcome: "known"}, {ID: "warned", Outcome: "imported", Warnings: []string{"careful"}}}}},
+		{"end", `{"frameworkId":"fw","complete":true}`,
+			importapi.Response{FrameworkID: "fw", Complete: true, Drivers: []importapi.DriverOutcome{}}},
 	} {
 		w := do(s, http.MethodPost, importPath, c.body)
-		var got api.ImportResponse
+		var got importapi.Response
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %d %s, %v, want 200 and %+v", c.name, w.Code, w.Body, err, c.want)
 		}
@@ -111,14 +116,15 @@ func TestAnImportedDriverArrivesWhole(t *testing.T) {
 	n := &importing{node: newNode()}
 	s := newServer(t, testConfig(), n)
 	source, reason := int32(2), int32(1)
-	d := api.ImportDriver{
+	d := importapi.Driver{
 		ID: "d", SubmittedMs: 1, Cores: 2, MemoryMiB: 3, Supervise: true, State: "RETRYING", Attempt: 4, TaskID: "d-retry-4", AgentID: "a",
 		FrameworkID: "fw-d", LaunchedMs: 5, Retries: 5, WaitSeconds: 16, NotBeforeMs: 7,
-		Submission: api.ImportSubmission{AppResource: "r", MainClass: "m", AppArgs: []string{"x"}, SparkProperties: map[string]string{"k": "v"},
+		Submission: importapi.Submission{AppResource: "r", MainClass: "m", AppArgs: []string{"x"}, SparkProperties: map[string]string{"k": "v"},
 			EnvironmentVariables: map[string]string{"E": "1"}, ClientSparkVersion: "3.5.1"},
-		Last: &api.ImportStatus{State: 3, Message: "m", Source: &source, Reason: &reason, AgentID: "a", ExecutorID: "e", Timestamp: 1.5, UUID: []byte{1, 2}},
+		Last: &importapi.Status{State: 3, Message: "m", Source: &source, Reason: &reason, AgentID: "a", ExecutorID: "e", Timestamp: 1.5,
+			UUID: []byte{1, 2}},
 	}
-	body, err := json.Marshal(api.ImportRequest{FrameworkID: "fw", Drivers: []api.ImportDriver{d}})
+	body, err := json.Marshal(importapi.Request{FrameworkID: "fw", Drivers: []importapi.Driver{d}})
 	assert.NoError(t, err)
 	if w := do(s, http.MethodPost, importPath, string(body)); w.Code != 200 {
 		t.Fatalf("got %d %s, want 200", w.Code, w.Body)
@@ -149,7 +155,7 @@ func TestAMalformedImportIsRefused(t *testing.T) {
 		"no framework":      {`{"drivers":[]}`, 400},
 		"unknown field":     {`{"frameworkId":"fw","drivers":[{"id":"a","lable":1}]}`, 400},
 		"two values":        {`{"frameworkId":"fw"}{}`, 400},
-		"too many":          {`{"frameworkId":"fw","drivers":[` + strings.Repeat("{},", api.MaxImport) + `{}]}`, 400},
+		"too many":          {`{"frameworkId":"fw","drivers":[` + strings.Repeat("{},", importapi.MaxDrivers) + `{}]}`, 400},
 		"too large":         {strings.Repeat(" ", 11<<20), 413},
 		"another framework": {`{"frameworkId":"other","complete":true}`, 409},
 	} {
@@ -187,13 +193,13 @@ func TestARefusedDriverKeepsAnImportOpenEvenIfLaterOnesAreAccepted(t *testing.T)
 }
 
 func TestAnImportedStatusNeedsNoSourceOrReason(t *testing.T) {
-	last := importedDriver(&api.ImportDriver{Last: &api.ImportStatus{State: 3}}).Last
+	last := importedDriver(&importapi.Driver{Last: &importapi.Status{State: 3}}).Last
 	assert.Equal(t, "it has a source", last.HasSource, false)
 	assert.Equal(t, "it has a reason", last.HasReason, false)
 }
 
 func TestAnImportedDriverKeepsItsDigestAndItsCounters(t *testing.T) {
-	d := importedDriver(&api.ImportDriver{Digest: "digest", LaunchedMs: 1, Retries: 2})
+	d := importedDriver(&importapi.Driver{Digest: "digest", LaunchedMs: 1, Retries: 2})
 	assert.Equal(t, "Digest", d.Digest, "digest")
 	assert.Equal(t, "LaunchedMs", d.LaunchedMs, 1)
 	assert.Equal(t, "Retries", d.Retries, 2)
@@ -201,7 +207,7 @@ func TestAnImportedDriverKeepsItsDigestAndItsCounters(t *testing.T) {
 
 func TestAnImportMayHaveTheLargestNumberOfDrivers(t *testing.T) {
 	n := &importing{node: newNode()}
-	body := `{"frameworkId":"fw","drivers":[` + strings.Repeat("{},", api.MaxImport-1) + `{}]}`
+	body := `{"frameworkId":"fw","drivers":[` + strings.Repeat("{},", importapi.MaxDrivers-1) + `{}]}`
 	assert.Equal(t, "status", statusOf(newServer(t, testConfig(), n), "POST "+importPath, body), 200)
-	assert.Equal(t, "imported drivers", len(n.took), api.MaxImport)
+	assert.Equal(t, "imported drivers", len(n.took), importapi.MaxDrivers)
 }

@@ -17,11 +17,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/routing"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/tasklog"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // This file serves the stdout and stderr of drivers and executors, which the node reads from the task's Mesos sandbox.
@@ -100,7 +98,7 @@ func (x *exchange) getDriverLogs() { x.serveLogs((*logStream).findAttempt, "atte
 
 // serveLogs responds with the output of the task that find looks up, and buffers only one page at a time. If an error
 // occurs after the response has begun, it aborts the response, so that no client mistakes it for complete.
-func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (routing.Task, *failure), parameters ...string) {
+func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (taskOutput, *failure), parameters ...string) {
 	q, f := parseLogQuery(x.r.URL.Query(), parameters...)
 	consistency, consistencyFailure := x.consistency()
 	if f = cmp.Or(f, consistencyFailure); f != nil {
@@ -113,10 +111,10 @@ func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (routing.Task, *fa
 		return
 	}
 	defer release()
-	l := &logStream{x: x, query: q, offset: q.offset, find: find, reader: tasklog.Reader{Read: x.srv.service.Output}}
+	l := &logStream{x: x, query: q, offset: q.offset, find: find, reader: logReader{Read: x.srv.service.Output}}
 	l.chunked = strings.Contains(x.r.Header.Get("Accept"), api.LogChunksType)
 	if text := x.r.Header.Get(api.HeaderPosition); text != "" {
-		if l.reader.At, l.positioned = tasklog.ParsePosition(text); !l.positioned {
+		if l.reader.At, l.positioned = parseLogPosition(text); !l.positioned {
 			x.fail(badRequest("%s must be a position from an earlier log chunk, not '%s'", api.HeaderPosition, wording.Truncate(text)))
 			return
 		}
@@ -129,12 +127,35 @@ func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (routing.Task, *fa
 	}
 }
 
+// taskOutput is what the state says about a task whose output is read.
+type taskOutput struct {
+	name    string            // for error messages, such as "attempt 2"
+	file    mesosapi.TaskFile // the file to read; zero if the task has not been launched
+	started bool              // the task has started, so it has a sandbox
+	ended   bool              // the task writes no more output
+	whyNone string            // why the task never had any output, if that is known
+}
+
+// readFailure returns the response to a read of the task's output that has failed with err. Its status is 410 if the
+// output is gone for good, and 504 if a later read may work.
+func (t taskOutput) readFailure(err error) *failure {
+	what := t.file.Name + " of " + t.name
+	if t.whyNone != "" && errors.Is(err, dispatcher.ErrNoOutput) {
+		return &failure{status: http.StatusGone, message: "There is no " + what + ": " + t.whyNone + "."}
+	}
+	if t.ended && errors.Is(err, dispatcher.ErrNoOutput) {
+		return &failure{status: http.StatusGone, message: "There is no " + what + " any more: " + err.Error() +
+			". Mesos deletes sandboxes after a while, and they are lost with their agent."}
+	}
+	return &failure{status: http.StatusGatewayTimeout, message: "The " + what + " cannot be read now: " + err.Error()}
+}
+
 // logStream sends stdout or stderr of one task.
 type logStream struct {
 	x          *exchange
 	query      logQuery
-	find       func(*logStream, *fsm.View) (routing.Task, *failure) // looks up the task, again in each new view
-	reader     tasklog.Reader
+	find       func(*logStream, *fsm.View) (taskOutput, *failure) // looks up the task, again in each new view
+	reader     logReader
 	chunked    bool  // the response consists of api.LogChunk instead of raw bytes
 	positioned bool  // the reader has been moved to where the response starts
 	offset     int64 // where the response starts in the current file, for api.HeaderOffset
@@ -155,15 +176,15 @@ func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure 
 		if f != nil {
 			return f
 		}
-		if t.Output.TaskID != "" {
-			err := l.copyOutput(ctx, t.Output)
+		if t.file.TaskID != "" {
+			err := l.copyOutput(ctx, t.file)
 			// A task that has yet to start may have no sandbox, which is not an error.
-			notStarted := errors.Is(err, dispatcher.ErrNoOutput) && !t.Started && !t.Ended
+			notStarted := errors.Is(err, dispatcher.ErrNoOutput) && !t.started && !t.ended
 			if err != nil && !notStarted {
-				return classify(t.ReadError(err), false)
+				return t.readFailure(err)
 			}
 		}
-		complete := !l.query.follow || t.Ended
+		complete := !l.query.follow || t.ended
 		if complete {
 			err = l.send(api.LogChunk{End: true})
 		}
@@ -185,9 +206,9 @@ func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure 
 }
 
 // findAttempt looks up the requested attempt of the driver in the path. If the state doesn't have that attempt, the
-// result is a failure with status 404, with two exceptions, for which it is a Task without output: the response has
+// result is a failure with status 404, with two exceptions, for which it is a task without output: the response has
 // already begun, or the client follows an attempt that may still be launched.
-func (l *logStream) findAttempt(v *fsm.View) (t routing.Task, f *failure) {
+func (l *logStream) findAttempt(v *fsm.View) (t taskOutput, f *failure) {
 	d, found := v.Driver(l.x.target)
 	if !found {
 		if _, ended := v.Outcome(l.x.target); ended {
@@ -202,20 +223,20 @@ func (l *logStream) findAttempt(v *fsm.View) (t routing.Task, f *failure) {
 		}
 	}
 	number := uint32(l.query.attempt - 1) // the state counts attempts from 0, and the API from 1
-	t.Name = fmt.Sprint("attempt ", l.query.attempt)
+	t.name = fmt.Sprint("attempt ", l.query.attempt)
 	for _, a := range d.Attempts {
 		if a.Number == number {
-			t.Output = dispatcher.FileOf(a, v.Framework().ID, l.query.file)
-			t.Started = a.StartedMs != 0
-			t.Ended = a.EndedMs != 0 || d.FinishedMs != 0 || a != d.Current()
-			if a.TaskUser != "" && taskfault.LacksUser(a.Last, t.Started) {
-				t.Failure = "its agent cannot run tasks as the user " + a.TaskUser
+			t.file = dispatcher.FileOf(a, v.Framework().ID, l.query.file)
+			t.started = a.StartedMs != 0
+			t.ended = a.EndedMs != 0 || d.FinishedMs != 0 || a != d.Current()
+			if a.TaskUser != "" && taskfault.LacksUser(a.Last, t.started) {
+				t.whyNone = "its agent cannot run tasks as the user " + a.TaskUser
 			}
 			return t, nil
 		}
 	}
-	t.Ended = d.FinishedMs != 0 || number < d.NextAttempt
-	if l.begun || (!t.Ended && l.query.follow) {
+	t.ended = d.FinishedMs != 0 || number < d.NextAttempt
+	if l.begun || (!t.ended && l.query.follow) {
 		return t, nil
 	}
 	return t, &failure{status: http.StatusNotFound, message: explainMissingAttempt(d, l.query.attempt)}
@@ -234,7 +255,7 @@ func explainMissingAttempt(d *fsm.Driver, attempt int) string {
 
 // copyOutput sends the output from the reader's position up to the size that the current file has when the reader
 // reaches it. Without that bound, a task that writes faster than the client reads would keep the loop going forever.
-func (l *logStream) copyOutput(ctx context.Context, file sandbox.File) error {
+func (l *logStream) copyOutput(ctx context.Context, file mesosapi.TaskFile) error {
 	l.reader.File = file
 	if !l.positioned {
 		if err := l.seek(ctx); err != nil {
@@ -276,7 +297,7 @@ func (l *logStream) recheck() *failure {
 // any warning about omitted output and, for a tail, the time of the last write.
 func (l *logStream) seek(ctx context.Context) error {
 	var first api.LogChunk
-	err := l.reader.MoveTo(ctx, func(all *tasklog.Joined) (start int64, err error) {
+	err := l.reader.MoveTo(ctx, func(all *joinedLog) (start int64, err error) {
 		start, first.Gap, err = l.startOffset(ctx, all)
 		l.offset = max(0, start-all.Current)
 		return start, err
@@ -291,7 +312,7 @@ func (l *logStream) seek(ctx context.Context) error {
 }
 
 // startOffset returns the offset in all at which the response starts, and a warning if that omits requested output.
-func (l *logStream) startOffset(ctx context.Context, all *tasklog.Joined) (start int64, gap string, err error) {
+func (l *logStream) startOffset(ctx context.Context, all *joinedLog) (start int64, gap string, err error) {
 	switch {
 	case l.query.hasTail():
 		start, err = tailOffset(func(offset int64) ([]byte, int64, error) { return all.Read(ctx, offset) }, l.query.tail)

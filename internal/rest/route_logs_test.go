@@ -18,8 +18,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // latin is a line that is not UTF-8.
@@ -27,15 +27,15 @@ const latin = "na\xefve caf\xe9\n"
 
 // supervised submits a driver that is retried when it fails.
 func (n *node) supervised() string {
-	return n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "s-", Supervise: true}).DriverId
+	return n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "s-", Supervise: true}).DriverId
 }
 
 func (n *node) end(id string, state fsm.TaskState) {
 	d, _ := n.state.Driver(id)
-	n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: d.Current().TaskID, State: int32(state)}}})
+	n.apply("", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: d.Current().TaskID, State: int32(state)}}})
 }
 
-func running() *fsm.Status { return &fsm.Status{State: int32(fsm.TaskRunning)} }
+func running() *fsm.Status { return &fsm.Status{State: int32(fsmpb.TaskRunning)} }
 
 // begin starts an attempt that has already written something when its status arrives.
 func (n *node) begin(id, text string) {
@@ -44,14 +44,14 @@ func (n *node) begin(id, text string) {
 	d, _ := n.state.Driver(id)
 	st := running()
 	st.TaskId = d.Current().TaskID
-	n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
+	n.apply("", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
 }
 
 func TestLogParametersSelectPartsOfTheOutput(t *testing.T) {
 	n := newNode()
 	id := n.supervised()
 	n.begin(id, "first\n")
-	n.end(id, fsm.TaskFailed)
+	n.end(id, fsmpb.TaskFailed)
 	n.launchDriver(id, running())
 	long := strings.Repeat(latin, 30_000) // several pages
 	n.write(id, "stdout", long)
@@ -84,12 +84,12 @@ func TestMissingOutputIsExplained(t *testing.T) {
 	h := newHost()
 	n := h.node
 	h.app(t, "a", 2)
-	h.status("a", h.launch("a"), fsm.TaskFailed, "exit 1")
-	h.status("a", h.launch("a"), fsm.TaskRunning, "")
+	h.status("a", h.launch("a"), fsmpb.TaskFailed, "exit 1")
+	h.status("a", h.launch("a"), fsmpb.TaskRunning, "")
 	waits, runs, ended := n.supervised(), n.supervised(), n.supervised()
 	n.launchDriver(runs, running())
 	n.launchDriver(ended, running())
-	n.end(ended, fsm.TaskFinished)
+	n.end(ended, fsmpb.TaskFinished)
 	s := newServer(t, hostConfig(h), n)
 	for _, c := range []struct {
 		path   string
@@ -177,7 +177,7 @@ func TestAReaderFollowsAnAttemptToItsEnd(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		n.write(id, "stdout", latin+latin)
-		n.end(id, fsm.TaskFinished)
+		n.end(id, fsmpb.TaskFinished)
 		rest, err := io.ReadAll(r.Body)
 		if got := string(first) + string(rest); err != nil || got != latin+latin+latin || r.Header.Get(api.HeaderAttempt) != "1" {
 			t.Errorf("got %q, %v, %v, want %q three times, from attempt 1", got, err, r.Header, latin)
@@ -289,9 +289,9 @@ func TestTheClientFollowsADriversOutputAcrossFailures(t *testing.T) {
 	n.broken = nil
 	n.mu.Unlock()
 	step("a line after the agent's return", write, "third\n")
-	n.end(id, fsm.TaskFailed)
+	n.end(id, fsmpb.TaskFailed)
 	step("the next attempt", begin, latin+latin)
-	n.end(id, fsm.TaskFinished)
+	n.end(id, fsmpb.TaskFinished)
 	if err := <-done; err != nil || out.text() != want {
 		t.Errorf("got %q, %v, want %q", out.text(), err, want)
 	}
@@ -309,7 +309,7 @@ func TestTheClientFollowsAnExecutorToAnotherServer(t *testing.T) {
 	h.app(t, "a", 1)
 	executor := h.launch("a")
 	h.says("a", executor, latin)
-	h.status("a", executor, fsm.TaskRunning, "")
+	h.status("a", executor, fsmpb.TaskRunning, "")
 	first, second := newServer(t, hostConfig(h), h.node), newServer(t, hostConfig(h), h.node)
 	c, err := client.New(client.Config{Servers: []string{listen(t, first), listen(t, second)}})
 	if err != nil {
@@ -322,7 +322,7 @@ func TestTheClientFollowsAnExecutorToAnotherServer(t *testing.T) {
 	eventually(t, "the first line", func() bool { return out.text() == latin })
 	first.Close()
 	h.says("a", executor, "last words")
-	h.status("a", executor, fsm.TaskFinished, "")
+	h.status("a", executor, fsmpb.TaskFinished, "")
 	if err := <-done; err != nil || out.text() != latin+"last words" {
 		t.Errorf("got %v, %q, want %q", err, out.text(), latin+"last words")
 	}
@@ -387,7 +387,7 @@ func TestATaskHasNoSandboxBeforeItStartsAndLosesItAfterItsEnd(t *testing.T) {
 	n := newNode()
 	staging, dropped := n.submitNamed("a", ""), n.submitNamed("b", "")
 	n.launchDriver(staging, nil)
-	n.launchDriver(dropped, &fsm.Status{State: int32(fsm.TaskError)})
+	n.launchDriver(dropped, &fsm.Status{State: int32(fsmpb.TaskError)})
 	expect(t, n, []expectation{
 		{"GET", "/v1/drivers/" + staging + "/logs", "", 200, ""},
 		{"GET", "/v1/drivers/" + dropped + "/logs", "", 410, ""},
@@ -399,7 +399,7 @@ func TestAnAttemptThatIsNoLongerKeptIsNotAwaited(t *testing.T) {
 		n := newNode()
 		id := n.supervised()
 		n.begin(id, "first")
-		n.end(id, fsm.TaskFailed)
+		n.end(id, fsmpb.TaskFailed)
 		n.begin(id, "second")
 		d, _ := n.state.Driver(id)
 		d.Attempts = d.Attempts[1:]
@@ -416,9 +416,9 @@ func TestOnlyATailThatIsNotFollowedHasTheTimeOfTheLastWrite(t *testing.T) {
 	n := newNode()
 	id := n.submitNamed("a", "")
 	n.begin(id, "text\n")
-	n.end(id, fsm.TaskFinished)
+	n.end(id, fsmpb.TaskFinished)
 	cfg := testConfig()
-	cfg.FileModified = func(context.Context, sandbox.File) (time.Time, error) { return time.Unix(1, 0), nil }
+	cfg.FileModified = func(context.Context, mesosapi.TaskFile) (time.Time, error) { return time.Unix(1, 0), nil }
 	s := newServer(t, cfg, n)
 	for query, want := range map[string]bool{"tail=1": true, "": false, "tail=1&follow=true": false} {
 		w := do(s, "GET", "/v1/drivers/"+id+"/logs?"+query, "", "Accept", api.LogChunksType)
@@ -443,7 +443,7 @@ func TestOnlyCompleteOutputEndsWithTheLastChunk(t *testing.T) {
 		}
 		assert.Equal(t, "what a task has written so far is complete", isComplete(""), true)
 		assert.Equal(t, "following a task that still runs is complete", isComplete("follow=true"), false)
-		n.end(id, fsm.TaskFinished)
+		n.end(id, fsmpb.TaskFinished)
 		assert.Equal(t, "following a task to its end is complete", isComplete("follow=true"), true)
 	})
 }
@@ -472,7 +472,7 @@ func TestAGapInRawOutputThatHasBegunIsInTheTrailer(t *testing.T) {
 		clear(n.files)
 		n.mu.Unlock()
 		n.write(id, "stdout", "")
-		n.end(id, fsm.TaskFinished)
+		n.end(id, fsmpb.TaskFinished)
 		_, err = io.ReadAll(resp.Body)
 		assert.NoError(t, err)
 		assert.Contains(t, resp.Trailer.Get(api.HeaderIncomplete), "output may be missing")

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -20,21 +19,13 @@ import (
 // maxNamedJobs is how many jobs one warning names.
 const maxNamedJobs = 30
 
-// containerChecker is a Dispatcher that knows which containers the Unix users of queues rule out.
-type containerChecker interface {
-	CheckContainer(v *fsm.View, d *launch.Description) error
-}
-
-var _ containerChecker = (*dispatcher.Service)(nil)
-
 // jobsAtRisk returns the warnings about the jobs that cannot run in v, the state after the change c, and the number of those
 // jobs. finishSeq is the LastFinishSeq of a state before the change.
 func (x *exchange) jobsAtRisk(v *fsm.View, c *api.QuotaChange, finishSeq uint64) (warnings []string, atRisk int) {
 	var waiting, launched, schedules, mounting []string
 	setsTaskUser := c.TaskUser != nil && *c.TaskUser != ""
-	checker, canCheck := x.srv.service.Dispatcher.(containerChecker)
 	ruledOut := func(desc *launch.Description, err error) bool {
-		return err == nil && canCheck && checker.CheckContainer(v, desc) != nil
+		return err == nil && x.srv.service.CheckContainer(v, desc) != nil
 	}
 	for _, d := range driversToCheck(v, finishSeq) {
 		_, refusal := v.TaskUserOf(d)

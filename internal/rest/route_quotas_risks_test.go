@@ -20,9 +20,9 @@ type quickLeader struct {
 }
 
 func (l quickLeader) SetQuota(_ context.Context, c api.QuotaChange, _ dispatcher.Request) error {
-	l.apply("", fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: c.Queue, AllowedUsers: *c.AllowedUsers, TaskUser: "u-etl"}})
+	l.apply("", fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: c.Queue, AllowedUsers: *c.AllowedUsers, TaskUser: "u-etl"}})
 	for _, id := range l.doomed {
-		l.apply("", fsm.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "not allowed"})
+		l.apply("", fsmpb.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "not allowed"})
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func TestAWarningIncludesDriversThatWaitForARetry(t *testing.T) {
 	l.set = fsm.CommandVersion
 	id := l.supervised()
 	l.launchDriver(id, running())
-	l.end(id, fsm.TaskFailed)
+	l.end(id, fsmpb.TaskFailed)
 	assert.Equal(t, "the retrying drivers", l.state.View().Counts().Retrying, 1)
 	s := newServer(t, testConfig(), l)
 	var list api.QuotaList
@@ -57,7 +57,7 @@ func TestAWarningIncludesDriversThatWaitForARetry(t *testing.T) {
 func TestAStandInCannotDismissUncertainTimesAndMayRetryAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTeams(t)
-		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", StandIn: true}, AddUsers: []string{"olga"}})
+		c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", StandIn: true}, AddUsers: []string{"olga"}})
 		for _, want := range []int{200, 403} { // the first request ends a pause
 			s, _ := c.state.View().Schedule("nightly")
 			s.DoubtfulMs = 1000 // as after a restore
@@ -73,7 +73,7 @@ func TestAWarningNamesApplicationsThatKeepTheUnixUserOfAQueue(t *testing.T) {
 	l.set = fsm.CommandVersion
 	assert.NoError(t, l.SetQuota(t.Context(), api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann", "bob"}}, dispatcher.Request{}))
 	for _, user := range []string{"ann", "bob"} {
-		assert.NoError(t, fsm.ResultError(l.apply("", fsm.NumberHostApp, &fsmpb.HostApp{
+		assert.NoError(t, fsm.ResultError(l.apply("", fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App: &fsmpb.RegisterApp{AppId: "of-" + user}, Queue: "default", RegisteredBy: user, FailoverTimeoutMs: 1,
 		})))
 	}

@@ -54,7 +54,7 @@ func TestUnknownUsersGetAWarningAndOverflowsAreRefused(t *testing.T) {
 func TestAQuotaThatCannotWorkGetsAWarning(t *testing.T) {
 	n := newNode()
 	n.set = fsm.CommandVersion
-	n.apply("", fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedMemMib: 2048}})
+	n.apply("", fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedMemMib: 2048}})
 	cfg := testConfig()
 	cfg.Agents = func(context.Context, query.Caller, url.Values) (api.AgentList, error) {
 		return api.AgentList{Resources: []api.AgentResource{{Name: "mem", Total: 1024}}}, nil

@@ -22,7 +22,8 @@ func (n *node) DiffSchedule(
 }
 
 func (n *node) GiveSchedule(_ context.Context, name, owner string, r dispatcher.Request) error {
-	return cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsm.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: r.User})))
+	return cmp.Or(n.failure(),
+		fsm.ResultError(n.apply(r.Key, fsmpb.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: r.User})))
 }
 
 func TestSchedulesAreUpdatedAndGivenAway(t *testing.T) {

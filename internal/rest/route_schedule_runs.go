@@ -10,8 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 )
 
 // This file serves the requests about a schedule's times and runs: listing the next times, showing what became of past
@@ -44,7 +45,7 @@ func (x *exchange) listScheduleTimes() {
 // a period, whose ends may be dates in the schedule's time zone.
 func (x *exchange) listScheduleOutcomes() {
 	params := x.r.URL.Query()
-	var ends [2]period.End
+	var ends [2]units.PeriodEnd
 	for i, name := range []string{"from", "to"} {
 		if err := ends[i].UnmarshalText([]byte(params.Get(name))); err != nil && params.Get(name) != "" {
 			x.fail(badRequest("%s: %v", name, err))
@@ -52,21 +53,21 @@ func (x *exchange) listScheduleOutcomes() {
 		}
 	}
 	limit, err := strconv.Atoi(params.Get("limit"))
-	if params.Get("limit") != "" && (err != nil || limit < 1 || limit > schedulequery.MaxTimes) {
-		x.fail(badRequest("limit must be a number from 1 to %d", schedulequery.MaxTimes))
+	if params.Get("limit") != "" && (err != nil || limit < 1 || limit > query.MaxScheduleTimes) {
+		x.fail(badRequest("limit must be a number from 1 to %d", query.MaxScheduleTimes))
 		return
 	}
 	v, s, ok := x.readSchedule()
 	if !ok {
 		return
 	}
-	zone, _ := schedulequery.Zone(s) // Outcomes reports the error
-	from, to, _ := period.Resolve(ends[0], ends[1], zone, time.Time{})
+	zone, _ := query.ScheduleZone(s) // query.ScheduleOutcomes reports the error
+	from, to, _ := units.ResolvePeriod(ends[0], ends[1], zone, time.Time{})
 	if !to.IsZero() && to.Before(from) {
 		x.fail(badRequest("'from' must not be after 'to'"))
 		return
 	}
-	out, err := schedulequery.Outcomes(v, s, schedulequery.Period{From: from, To: to, Limit: limit}, time.Now())
+	out, err := query.ScheduleOutcomes(v, s, query.SchedulePeriod{From: from, To: to, Limit: limit}, time.Now())
 	if err != nil {
 		x.failWith(err)
 		return
@@ -89,7 +90,7 @@ func (x *exchange) runSchedule(r dispatcher.Request, _ *struct{}) {
 	}
 	var out api.ScheduledRuns
 	var err error
-	zone, _ := schedulequery.Zone(s) // only for display
+	zone, _ := query.ScheduleZone(s) // only for display
 	if s.DoubtfulMs != 0 && nowParam != "true" {
 		out.Times = []time.Time{time.UnixMilli(s.DoubtfulMs).In(zone)}
 		out.DriverID, err = x.srv.service.RunUncertain(x.r.Context(), s.Name, out.Times[0], r)
@@ -103,7 +104,7 @@ func (x *exchange) runSchedule(r dispatcher.Request, _ *struct{}) {
 	// If the request is a retry, its first attempt has already taken an uncertain time, so the time chosen above may be
 	// wrong. The driver records the right one.
 	if v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale); err == nil {
-		if d, found := v.Driver(out.DriverID); found && d.Run.Kind == fsm.RunAgain {
+		if d, found := v.Driver(out.DriverID); found && d.Run.Kind == fsmpb.RunAgain {
 			out.Times = []time.Time{time.UnixMilli(d.Run.TimeMs).In(zone)}
 		}
 	}
@@ -114,8 +115,8 @@ func (x *exchange) runSchedule(r dispatcher.Request, _ *struct{}) {
 // from the JSON decoder.
 type backfillRequest struct {
 	api.ScheduleBackfill
-	From period.End `json:"from"`
-	To   period.End `json:"to"`
+	From units.PeriodEnd `json:"from"`
+	To   units.PeriodEnd `json:"to"`
 }
 
 // backfillSchedule handles POST /v1/schedules/{id}/backfill. It selects the times and, unless the request is a dry run,
@@ -135,7 +136,7 @@ func (x *exchange) backfillSchedule(r dispatcher.Request, req *backfillRequest) 
 	out := selected.ScheduledRuns
 	times := out.Times
 	if req.Failed || req.Missing {
-		out.BeforeRestore = schedulequery.BeforeRestore(v, s, times)
+		out.BeforeRestore = query.BeforeRestore(v, s, times)
 	}
 	timesMs := make([]int64, len(times))
 	for i, t := range times {
@@ -143,6 +144,7 @@ func (x *exchange) backfillSchedule(r dispatcher.Request, req *backfillRequest) 
 	}
 	out.AlreadyRequested = len(times) - len(v.Unrequested(s, timesMs))
 	if req.DryRun || len(times) == 0 {
+		x.outcome = notExecuted
 		x.replyJSON(out)
 		return
 	}
@@ -188,11 +190,11 @@ type backfillSelection struct {
 func (x *exchange) selectBackfillTimes(
 	v *fsm.View, s *fsm.Schedule, req *backfillRequest,
 ) (out backfillSelection, err error) {
-	zone, err := schedulequery.Zone(s)
+	zone, err := query.ScheduleZone(s)
 	if err != nil && (req.From.Date || req.To.Date) {
 		return out, err
 	}
-	from, to, _ := period.Resolve(req.From, req.To, zone, time.Now())
+	from, to, _ := units.ResolvePeriod(req.From, req.To, zone, time.Now())
 	allFailed := req.Failed && from.IsZero() && to.IsZero()
 	switch {
 	case req.Failed && req.Missing:
@@ -205,10 +207,10 @@ func (x *exchange) selectBackfillTimes(
 		return out, badRequest("'from' must not be before 1970")
 	case req.Failed:
 		if allFailed {
-			to = time.UnixMilli(fsm.MaxTimeMs)
+			to = time.UnixMilli(fsmpb.MaxTimeMs)
 		}
 		var failed []int64
-		failed, out.OlderFailures = schedulequery.FailedBetween(v, s, from.UnixMilli(), to.UnixMilli())
+		failed, out.OlderFailures = query.FailedBetween(v, s, from.UnixMilli(), to.UnixMilli())
 		for _, ms := range failed {
 			out.Times = append(out.Times, time.UnixMilli(ms).In(zone))
 		}
@@ -216,12 +218,12 @@ func (x *exchange) selectBackfillTimes(
 	case req.Missing:
 		out.ScheduledRuns, err = missingTimes(v, s, from, to)
 	default:
-		// ScheduleTimes excludes the start of the period, so begin just before it. One time more than fsm.MaxRuns shows
+		// ScheduleTimes excludes the start of the period, so begin just before it. One time more than schedule.MaxRuns shows
 		// that the period is too long.
-		out.Times, err = x.srv.service.ScheduleTimes(x.r.Context(), s.Name, from.Add(-time.Nanosecond), to, fsm.MaxRuns+1)
+		out.Times, err = x.srv.service.ScheduleTimes(x.r.Context(), s.Name, from.Add(-time.Nanosecond), to, schedule.MaxRuns+1)
 		out.wholePeriod = len(out.Times) > 0 && to.After(from)
 		if len(out.Times) == 0 { // the request can only mean times of an earlier expression
-			out.Times = schedulequery.RepeatableTimes(s, from, to, zone)
+			out.Times = query.RepeatableTimes(s, from, to, zone)
 		}
 	}
 	switch {
@@ -229,9 +231,9 @@ func (x *exchange) selectBackfillTimes(
 		return out, err
 	case len(out.Times) == 0 && !req.Missing:
 		return out, badRequest("the schedule has no runs from %s to %s", from.Format(time.RFC3339), to.Format(time.RFC3339))
-	case len(out.Times) > fsm.MaxRuns:
+	case len(out.Times) > schedule.MaxRuns:
 		return out, badRequest("this period has more than %d runs; ask for a shorter period, such as up to %s",
-			fsm.MaxRuns, out.Times[fsm.MaxRuns-1].Format(time.RFC3339))
+			schedule.MaxRuns, out.Times[schedule.MaxRuns-1].Format(time.RFC3339))
 	}
 	return out, nil
 }
@@ -239,10 +241,10 @@ func (x *exchange) selectBackfillTimes(
 // maxSearchedTimes limits the period of a backfill of missing times. It covers two months of a job that runs every minute.
 const maxSearchedTimes = 100_000
 
-// missingTimes returns the times of a period that need a run according to schedulequery.Missing. Times that may have
+// missingTimes returns the times of a period that need a run according to query.MissingTimes. Times that may have
 // run, because their outcome is uncertain or unknown, are listed separately and get no run.
 func missingTimes(v *fsm.View, s *fsm.Schedule, from, to time.Time) (out api.ScheduledRuns, err error) {
-	all, err := schedulequery.Outcomes(v, s, schedulequery.Period{From: from, To: to, Limit: maxSearchedTimes}, time.Now())
+	all, err := query.ScheduleOutcomes(v, s, query.SchedulePeriod{From: from, To: to, Limit: maxSearchedTimes}, time.Now())
 	if err != nil {
 		return out, err
 	}
@@ -253,7 +255,7 @@ func missingTimes(v *fsm.View, s *fsm.Schedule, from, to time.Time) (out api.Sch
 	for _, t := range all.Times {
 		switch {
 		case t.Extra: // a run that was started by hand, when no work was due
-		case schedulequery.Missing(t.Outcome):
+		case query.MissingTimes(t.Outcome):
 			out.Times = append(out.Times, t.Time)
 		case t.Outcome == api.TimeUncertain:
 			out.Uncertain = append(out.Uncertain, t.Time)

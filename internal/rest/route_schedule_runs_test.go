@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -93,6 +93,6 @@ func TestARetriedRunReportsTheTimeThatItHasTaken(t *testing.T) {
 	n.scheduleOf(t, "")
 	n.driver = n.submitNamed("job", "")
 	d, _ := n.state.Driver(n.driver)
-	d.Run.Kind, d.Run.TimeMs = fsm.RunAgain, 2*time.Hour.Milliseconds()
+	d.Run.Kind, d.Run.TimeMs = fsmpb.RunAgain, 2*time.Hour.Milliseconds()
 	expect(t, n, []expectation{{"POST", "/v1/schedules/s/run", "", 201, `"times":["1970-01-01T02:00:00Z"]`}})
 }

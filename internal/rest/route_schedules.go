@@ -14,8 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/sparkwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -63,7 +63,7 @@ func (s *Server) scheduleRoutes() []*route {
 
 // listSchedules handles GET /v1/schedules.
 func (x *exchange) listSchedules() {
-	q, err := schedulequery.ParseSchedules(x.r.URL.Query())
+	q, err := query.ParseSchedules(x.r.URL.Query())
 	if err != nil {
 		x.fail(badRequest("%v", err))
 		return
@@ -79,7 +79,7 @@ func (x *exchange) listSchedules() {
 			x.failWith(err)
 			return
 		}
-		out.Schedules = append(out.Schedules, schedulequery.Schedule(v, s, x.redactor()))
+		out.Schedules = append(out.Schedules, query.Schedule(v, s, x.redactor()))
 	}
 	x.replyJSON(out)
 }
@@ -103,7 +103,7 @@ func (x *exchange) getSchedule() {
 // describeSchedule returns the full API form of a schedule: what a list shows, and also its submission with secrets
 // redacted.
 func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule, error) {
-	out := schedulequery.Schedule(v, s, x.redactor())
+	out := query.Schedule(v, s, x.redactor())
 	desc, err := x.scheduleDescription(s)
 	if err != nil {
 		return out, err
@@ -131,7 +131,7 @@ func queueOfSchedule(s *fsm.Schedule) string { return cmp.Or(s.Driver.Queue, lau
 // listScheduleRuns handles GET /v1/schedules/{id}/runs.
 func (x *exchange) listScheduleRuns() {
 	if v, s, ok := x.readSchedule(); ok {
-		x.replyJSON(x.driverList(v, query.Page{Drivers: schedulequery.Runs(v, s)}))
+		x.replyJSON(x.driverList(v, query.Page{Drivers: query.ScheduleRuns(v, s)}))
 	}
 }
 
@@ -190,13 +190,13 @@ func (x *exchange) readNewSchedule() (when dispatcher.ScheduleTimes, msg *sparkw
 	return when, msg, f
 }
 
-// convertScheduleTimes checks the ranges of the numbers in c, and converts it to the form that Schedules takes.
+// convertScheduleTimes checks the ranges of the numbers in c, and converts it to the form that Dispatcher.SetSchedule takes.
 func convertScheduleTimes(c api.ScheduleTimes) (when dispatcher.ScheduleTimes, f *failure) {
-	badKeep := c.Keep < 0 || c.Keep > fsm.MaxRuns
-	badJitter := c.JitterMs < 0 || c.JitterMs > fsm.MaxScheduleMs
-	badCatchUp := c.CatchUpMs != nil && (*c.CatchUpMs < 0 || *c.CatchUpMs > fsm.MaxScheduleMs)
+	badKeep := c.Keep < 0 || c.Keep > schedule.MaxRuns
+	badJitter := c.JitterMs < 0 || c.JitterMs > schedule.MaxScheduleMs
+	badCatchUp := c.CatchUpMs != nil && (*c.CatchUpMs < 0 || *c.CatchUpMs > schedule.MaxScheduleMs)
 	if badKeep || badJitter || badCatchUp {
-		return when, badRequest("'keep' must be at most %d, and durations from 0 to ten years", fsm.MaxRuns)
+		return when, badRequest("'keep' must be at most %d, and durations from 0 to ten years", schedule.MaxRuns)
 	}
 	when = dispatcher.ScheduleTimes{
 		Cron: c.Cron, Timezone: c.Timezone, Overlap: c.Overlap,
@@ -340,7 +340,10 @@ func (x *exchange) replySchedule(out api.ScheduleChange) {
 	if err == nil {
 		s, found := v.Schedule(x.target)
 		if !found {
-			x.fail(noSchedule(x.target))
+			// As in failAfterChange, the response must not say that the request was not executed.
+			x.fail(&failure{
+				status: http.StatusNotFound, outcome: outcomeUnknown, message: "The change was made, but the schedule has been deleted since.",
+			})
 			return
 		}
 		out.Schedule, err = x.describeSchedule(v, s)

@@ -13,17 +13,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) SetSchedule(_ context.Context, name string, when dispatcher.ScheduleTimes, s launch.Submission, revision uint64, r dispatcher.Request) ([]launch.Warning, error) {
-	return nil, cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsm.NumberSetSchedule, &fsmpb.SetSchedule{Revision: revision, Schedule: &fsmpb.Schedule{
-		Name: name, Cron: when.Cron, Timezone: when.Timezone, Overlap: cmp.Or(when.Overlap, fsm.OverlapForbid), Keep: uint32(cmp.Or(when.Keep, 10)), User: r.User,
-		Driver: &fsmpb.SubmitDriver{Name: s.Properties["spark.app.name"], User: r.User, Spec: []byte(s.AppResource)},
-	}})))
+	return nil, cmp.Or(n.failure(),
+		fsm.ResultError(n.apply(r.Key, fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Revision: revision, Schedule: &fsmpb.Schedule{
+			Name: name, Cron: when.Cron, Timezone: when.Timezone, Overlap: cmp.Or(when.Overlap, schedule.OverlapForbid),
+			Keep: uint32(cmp.Or(when.Keep, 10)), User: r.User,
+			Driver: &fsmpb.SubmitDriver{Name: s.Properties["spark.app.name"], User: r.User, Spec: []byte(s.AppResource)},
+		}})))
 }
 
 func (n *node) pause(name, note string, paused bool, r dispatcher.Request) error {
-	return cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: name, Note: note, Paused: paused, User: r.User})))
+	return cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsmpb.NumberPauseSchedule,
+		&fsmpb.PauseSchedule{Name: name, Note: note, Paused: paused, User: r.User})))
 }
 
 func (n *node) PauseSchedule(_ context.Context, name, note string, r dispatcher.Request) error {
@@ -35,7 +40,8 @@ func (n *node) ResumeSchedule(_ context.Context, name string, r dispatcher.Reque
 }
 
 func (n *node) DeleteSchedule(_ context.Context, name string, revision uint64, r dispatcher.Request) error {
-	return cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsm.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: name, Revision: revision})))
+	return cmp.Or(n.failure(),
+		fsm.ResultError(n.apply(r.Key, fsmpb.NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: name, Revision: revision})))
 }
 
 func (n *node) RunSchedule(ctx context.Context, name string, r dispatcher.Request) (string, error) {
@@ -47,7 +53,7 @@ func (n *node) Backfill(_ context.Context, b dispatcher.Backfill, r dispatcher.R
 	for _, t := range b.Times {
 		body.TimesMs = append(body.TimesMs, t.UnixMilli())
 	}
-	res := n.apply(r.Key, fsm.NumberRunSchedule, body)
+	res := n.apply(r.Key, fsmpb.NumberRunSchedule, body)
 	return res.DriverId, cmp.Or(n.failure(), fsm.ResultError(res))
 }
 
@@ -57,6 +63,22 @@ func (n *node) ScheduleTimes(_ context.Context, _ string, after, until time.Time
 		times = append(times, at.UTC())
 	}
 	return times, n.failure()
+}
+
+// deletingNode has somebody else delete a schedule just after it was paused.
+type deletingNode struct{ *node }
+
+func (n deletingNode) PauseSchedule(ctx context.Context, name, note string, r dispatcher.Request) error {
+	return cmp.Or(n.node.PauseSchedule(ctx, name, note, r), n.DeleteSchedule(ctx, name, 0, dispatcher.Request{Key: "other"}))
+}
+
+func TestAChangeOfAScheduleThatIsThenDeletedIsNotReportedAsRefused(t *testing.T) {
+	s := newServer(t, testConfig(), deletingNode{newNode()})
+	const path = "/v1/schedules/report"
+	assert.Equal(t, "the status of setting", do(s, "PUT", path, `{"cron":"@hourly","submission":`+minimal+`}`).Code, 200)
+	body := do(s, "POST", path+"/pause", "{}").Body.String()
+	assert.Contains(t, body, "The change was made")
+	assert.NotContains(t, body, string(notExecuted))
 }
 
 func TestSchedulesAreSetAndChanged(t *testing.T) {

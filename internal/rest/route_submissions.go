@@ -104,7 +104,8 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 	})
 }
 
-// argumentWarnings returns a warning if Spark's dispatcher would have removed quotes from args. Users of our own client don't expect that.
+// argumentWarnings returns a warning if Spark's dispatcher would have removed quotes from args. Our own client gets none,
+// because its users don't expect quotes to be removed.
 func (x *exchange) argumentWarnings(args []string) []string {
 	changes := wording.ChangedArguments(args, func(arg string) string {
 		if !strings.ContainsAny(arg, `'"`) {
@@ -231,7 +232,7 @@ func (x *exchange) replyToKill(receipt dispatcher.KillReceipt) {
 	})
 }
 
-// giveUp handles POST /v1/drivers/{id}/give-up. It is no parameter of Spark's kill, because that ignores unknown ones.
+// giveUp handles POST /v1/drivers/{id}/give-up. It is a separate path, because Spark's kill ignores unknown parameters.
 func (x *exchange) giveUp() {
 	request, ok := x.beginChange()
 	if !ok {
@@ -347,7 +348,10 @@ func (x *exchange) checkDriverStandIn(d *fsm.Driver) error {
 	if err != nil {
 		return err
 	}
-	return x.checkStandIn(v, query.Queue(d), d.User, "This driver was submitted by somebody else: you need the role 'operate'.").asError()
+	if f := x.checkStandIn(v, query.Queue(d), d.User, "This driver was submitted by somebody else: you need the role 'operate'."); f != nil {
+		return f
+	}
+	return nil
 }
 
 // checkRunStandIn returns an error if resubmitting a teammate's driver would add a run to a schedule that has since moved to

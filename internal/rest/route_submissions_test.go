@@ -40,7 +40,9 @@ func TestAFileWithAByteOrderMarkIsTheSameRequest(t *testing.T) {
 	for _, unit := range utf16.Encode([]rune(body)) {
 		little, big = binary.LittleEndian.AppendUint16(little, unit), binary.BigEndian.AppendUint16(big, unit)
 	}
-	for name, sent := range map[string]string{"none": body, "UTF-8": "\ufeff" + body, "UTF-16LE": string(little), "UTF-16BE": string(big)} {
+	for name, sent := range map[string]string{
+		"none": body, "UTF-8": "\ufeff" + body, "UTF-16LE": string(little), "UTF-16BE": string(big), "a stray byte": string(little) + "\n",
+	} {
 		var got launch.Submission
 		n := newNode()
 		n.onSub = func(s launch.Submission) { got = s }
@@ -105,7 +107,7 @@ func (withoutLog) Leader() string { return "n1" }
 func poller(t *testing.T, spec []byte) func() string {
 	t.Helper()
 	n := newNode()
-	id := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1408, Spec: spec}).DriverId
+	id := n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1408, Spec: spec}).DriverId
 	s := newServer(t, testConfig(), withoutLog{dispatcher.NewService(dispatcher.Config{}, nil, n.state)})
 	r := httptest.NewRequest(http.MethodGet, "/v1/submissions/status/"+id+"?consistency=stale", nil)
 	return func() string {
@@ -142,8 +144,8 @@ func TestPollsOfADamagedSubmissionFail(t *testing.T) {
 
 func TestADryRunListsTheDriversThatAReplacementWouldKill(t *testing.T) {
 	n := newNode()
-	same := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Name: "t"}).DriverId
-	n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Name: "other"})
+	same := n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Name: "t"}).DriverId
+	n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Name: "other"})
 	n.submitNamed("t", "") // of another user
 	expect(t, n, []expectation{{"POST", "/v1/drivers/dry-run?replace=true", minimal, 200, `"replaces":["` + same + `"]`}})
 }
@@ -167,7 +169,7 @@ func TestTheGenerationOfARunIsLimited(t *testing.T) {
 func TestOnlyItsOwnerCanRetryTheKillOfADeletedDriver(t *testing.T) {
 	n := newNode()
 	n.set = fsm.CommandVersion
-	n.apply("", fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, RetryWaitMaxS: 60, DedupWindow: 100})
+	n.apply("", fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, RetryWaitMaxS: 60, DedupWindow: 100})
 	ann, bob := n.login(t, "ann", fsm.RoleSubmit), n.login(t, "bob", fsm.RoleSubmit)
 	s, _ := auditedServer(t, n, false)
 	kill := func(id, key string, who []string) string {

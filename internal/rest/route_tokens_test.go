@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -46,11 +47,11 @@ func (n *node) CreateToken(_ context.Context, t *fsm.Token, validMs int64) (stri
 	secret := api.TokenPrefix + "of-" + t.Name
 	hash := sha256.Sum256([]byte(secret))
 	t.Hash = hash[:]
-	return secret, cmp.Or(n.failure(), fsm.ResultError(n.apply("", fsm.NumberCreateToken, &fsmpb.CreateToken{Token: t, ValidMs: validMs})))
+	return secret, cmp.Or(n.failure(), fsm.ResultError(n.apply("", fsmpb.NumberCreateToken, &fsmpb.CreateToken{Token: t, ValidMs: validMs})))
 }
 
 func (n *node) RevokeToken(_ context.Context, name string, r dispatcher.Request) error {
-	return cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: name})))
+	return cmp.Or(n.failure(), fsm.ResultError(n.apply(r.Key, fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: name})))
 }
 
 func TestATokenOfTheClusterHasItsRoleAndItsUser(t *testing.T) {
@@ -209,7 +210,7 @@ func (n *node) login(t *testing.T, user string, role fsm.Role) []string {
 // idleTasks sends a driver in fine-grained mode only heartbeats, for an hour.
 type idleTasks struct{ *hosted }
 
-func (idleTasks) Tasks(_ context.Context, _ string, _ *api.TaskConnection, write func(...api.TaskMessage) error) error {
+func (idleTasks) Tasks(_ context.Context, _ string, _ *spark.TaskConnection, write func(...spark.TaskMessage) error) error {
 	for range 60 {
 		if err := write(); err != nil {
 			return err
@@ -236,7 +237,7 @@ func TestAConnectionForTasksLastsAsLongAsItsCredentials(t *testing.T) {
 		assert.Equal(t, "with the application's secret", lasts(driver), time.Hour)
 		time.AfterFunc(time.Second, func() {
 			assert.Equal(t, "a connection beyond the limit", statusOf(s, connect, "{}", driver...), 429)
-			h.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
+			h.apply("", fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
 		})
 		assert.Equal(t, "with a token that is revoked", lasts(h.login(t, "ci", fsm.RoleOperate)), time.Minute)
 	})
@@ -245,9 +246,9 @@ func TestAConnectionForTasksLastsAsLongAsItsCredentials(t *testing.T) {
 // busyTasks sends a driver in fine-grained mode a message every second, for an hour, and therefore no heartbeat.
 type busyTasks struct{ idleTasks }
 
-func (busyTasks) Tasks(_ context.Context, _ string, _ *api.TaskConnection, write func(...api.TaskMessage) error) error {
+func (busyTasks) Tasks(_ context.Context, _ string, _ *spark.TaskConnection, write func(...spark.TaskMessage) error) error {
 	for range 3600 {
-		if err := write(api.TaskMessage{}); err != nil {
+		if err := write(spark.TaskMessage{}); err != nil {
 			return err
 		}
 		time.Sleep(time.Second)
@@ -263,7 +264,7 @@ func TestABusyConnectionForTasksEndsWhenItsTokenIsRevoked(t *testing.T) {
 		s := newServer(t, cfg, h.node)
 		h.app(t, "a", 0)
 		began := time.Now()
-		time.AfterFunc(4500*time.Millisecond, func() { h.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}) })
+		time.AfterFunc(4500*time.Millisecond, func() { h.apply("", fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}) })
 		assert.Equal(t, "status", statusOf(s, "POST /v1/apps/a/tasks", "{}", h.login(t, "ci", fsm.RoleOperate)...), 200)
 		assert.Equal(t, "how long the connection lasts", time.Since(began), 5*time.Second)
 	})
@@ -290,7 +291,7 @@ func TestRotatedOutputEndsWhenItsTokenIsRevoked(t *testing.T) {
 	h.write(id, "stdout.logrotate.conf", "rotate 2\n")
 	s, token := guardedHost(t, h), strings.TrimPrefix(h.login(t, "ci", fsm.RoleRead)[1], "Bearer ")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.ServeHTTP(hookedResponse{w, func() { h.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}) }}, r)
+		s.ServeHTTP(hookedResponse{w, func() { h.apply("", fsmpb.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}) }}, r)
 	}))
 	defer server.Close()
 	c, err := client.New(client.Config{Servers: []string{server.URL}, Token: token, RetryFor: -1})

@@ -45,7 +45,7 @@ func (n *node) launchWithSecrets(id string) (task, ofDriver, ofFetcher string) {
 	d, _ := n.state.Driver(id)
 	task = fsm.TaskID(id, d.NextAttempt)
 	ofDriver, ofFetcher = secret.OfDriver(task), secret.OfFetcher(task)
-	n.apply("", fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	n.apply("", fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, Attempt: d.NextAttempt, TaskId: task, FrameworkId: "fw-" + task,
 		SecretHash: secret.Hash(ofDriver), FetchHash: secret.Hash(ofFetcher),
 	}}})
@@ -53,7 +53,7 @@ func (n *node) launchWithSecrets(id string) (task, ofDriver, ofFetcher string) {
 }
 
 func (n *node) report(task string, state fsm.TaskState) {
-	n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(state)}}})
+	n.apply("", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(state)}}})
 }
 
 // granted is the status of a download that is allowed, because these nodes store no files.
@@ -61,8 +61,8 @@ const granted = http.StatusNotImplemented
 
 // fetching returns a queued driver with listedFile, and a function that tries a download.
 func fetching(t *testing.T, h *host) (id string, download func(hash, token string) int) {
-	h.apply("", fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: listedFile}})
-	id = h.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{listedFile}}).DriverId
+	h.apply("", fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: listedFile}})
+	id = h.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{listedFile}}).DriverId
 	s := newServer(t, testConfig(), withProperties{h.node, []launch.KV{{Key: sparkconf.Files.Name, Value: "upload://" + listedFile + "/a"}}})
 	return id, func(hash, token string) int {
 		return statusOf(s, "GET /v1/files/"+hash+"/fetch?token="+url.QueryEscape(token), "")
@@ -79,12 +79,12 @@ func TestTheFetchTokenOfADriverOpensItsOwnFilesUntilItStarts(t *testing.T) {
 	assert.Equal(t, "a wrong token", download(listedFile, secret.OfFetcher(task)), 404)
 
 	h.behind = h.state.View()
-	h.report(task, fsm.TaskDropped)
+	h.report(task, fsmpb.TaskDropped)
 	assert.Equal(t, "after the end of the attempt", download(listedFile, first), 404)
 	task, _, second := h.launchWithSecrets(id)
 	assert.Equal(t, "the earlier attempt", download(listedFile, first), 404)
 	assert.Equal(t, "the next attempt", download(listedFile, second), granted)
-	h.report(task, fsm.TaskRunning)
+	h.report(task, fsmpb.TaskRunning)
 	assert.Equal(t, "after its start", download(listedFile, second), 404)
 	h.fail(raftstore.ErrNoLeader)
 	assert.Equal(t, "without a leader", download(listedFile, first), 503)
@@ -95,7 +95,7 @@ func TestTheFetchTokenOfAnExecutorOpensItsDriversFilesUntilItStarts(t *testing.T
 	id, download := fetching(t, h)
 	h.launchWithSecrets(id)
 	firstToken := func(app, framework string, key []byte) string {
-		h.apply("", fsm.NumberHostApp, &fsmpb.HostApp{
+		h.apply("", fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App:               &fsmpb.RegisterApp{AppId: app, FrameworkId: framework, Totals: []*fsm.ProfileTotal{{Total: 9}}},
 			FailoverTimeoutMs: 4000, SecretHash: key,
 		})
@@ -110,7 +110,7 @@ func TestTheFetchTokenOfAnExecutorOpensItsDriversFilesUntilItStarts(t *testing.T
 	assert.Equal(t, "an unknown executor", download(listedFile, secret.OfExecutorFetcher(key, "a", "7")), 404)
 	assert.Equal(t, "an application without a secret", download(listedFile, firstToken("b", "fw-"+id+"-0001", nil)), 404)
 	assert.Equal(t, "an application without a driver", download(listedFile, firstToken("c", "client", key)), 404)
-	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskDropped} {
+	for _, state := range []fsm.TaskState{fsmpb.TaskRunning, fsmpb.TaskDropped} {
 		executor := h.launch("a")
 		assert.Equal(t, "the token of another executor", download(listedFile, strings.Replace(token, "/0.", "/"+executor+".", 1)), 404)
 		h.status("a", executor, state, "")
@@ -158,8 +158,8 @@ func TestADownloadThatFailsHalfwayIsAborted(t *testing.T) {
 		cfg := testConfig()
 		cfg.Uploads = store
 		s := newServer(t, cfg, withProperties{n, files})
-		n.apply("", fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: hash}})
-		_, _, token := n.launchWithSecrets(n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{hash}}).DriverId)
+		n.apply("", fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: hash}})
+		_, _, token := n.launchWithSecrets(n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{hash}}).DriverId)
 		download := func(id string) (body string, aborted any) {
 			defer func() { aborted = recover() }()
 			return do(s, "GET", "/v1/files/"+id+"/fetch?token="+url.QueryEscape(token), "").Body.String(), nil

@@ -16,7 +16,7 @@ func (n *node) SetWebhook(_ context.Context, queue string, w *api.NewWebhook, r 
 	if w != nil {
 		c.Url = w.URL
 	}
-	return fsm.ResultError(n.apply(r.Key, fsm.NumberSetWebhook, c))
+	return fsm.ResultError(n.apply(r.Key, fsmpb.NumberSetWebhook, c))
 }
 
 func (n *node) TestWebhook(context.Context, string) error {

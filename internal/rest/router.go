@@ -8,15 +8,15 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
 // This file has the route table, and finds the handler for a request. The handlers are in the files route_*.go.
-// Schedules, uploads and applications list their routes next to their handlers.
+// Schedules, uploads, webhooks and applications list their routes next to their handlers.
 
 // rolePublic marks routes that need no credentials.
 const rolePublic fsm.Role = "public"
@@ -103,29 +103,29 @@ func (s *Server) routeTable() []*route {
 		// Administration.
 		{
 			name: "join", path: "/v1/cluster/join", role: fsm.RoleOperate,
-			methods: onPost((*exchange).join), journalEvent: fsm.JournalNodeAdded,
+			methods: onPost((*exchange).join), journalEvent: fsmpb.JournalNodeAdded,
 		},
 		{
 			name: "remove", path: "/v1/cluster/remove", role: fsm.RoleOperate,
-			methods: onPost((*exchange).remove), journalEvent: fsm.JournalNodeRemoved,
+			methods: onPost((*exchange).remove), journalEvent: fsmpb.JournalNodeRemoved,
 		},
 		{
 			name: "transfer", path: "/v1/cluster/transfer", role: fsm.RoleOperate,
-			methods: onPost((*exchange).administer), journalEvent: fsm.JournalLeadershipHandedOver,
+			methods: onPost((*exchange).administer), journalEvent: fsmpb.JournalLeadershipHandedOver,
 		},
 		{name: "lift-refusal", path: "/v1/cluster/lift-refusal", role: fsm.RoleOperate, methods: onPost((*exchange).administer)},
 		{name: "verify", path: "/v1/cluster/verify", role: fsm.RoleOperate, methods: onPost((*exchange).verify)},
 		{
 			name: "reset-framework", path: "/v1/cluster/reset-framework", role: fsm.RoleOperate,
-			methods: onPost((*exchange).resetFramework), journalEvent: fsm.JournalFrameworkReset,
+			methods: onPost((*exchange).resetFramework), journalEvent: fsmpb.JournalFrameworkReset,
 		},
 		{
 			name: "retire", path: "/v1/cluster/retire", role: fsm.RoleOperate,
-			methods: onPost((*exchange).retire), journalEvent: fsm.JournalClusterRetired,
+			methods: onPost((*exchange).retire), journalEvent: fsmpb.JournalClusterRetired,
 		},
 		{
 			name: "reinstate", path: "/v1/cluster/reinstate", role: fsm.RoleOperate,
-			methods: onPost((*exchange).reinstate), journalEvent: fsm.JournalClusterReinstated,
+			methods: onPost((*exchange).reinstate), journalEvent: fsmpb.JournalClusterReinstated,
 		},
 		{name: "pause", path: "/v1/cluster/pause", role: fsm.RoleOperate, methods: onPost((*exchange).pauseCluster)},
 		{
@@ -134,15 +134,15 @@ func (s *Server) routeTable() []*route {
 		},
 		{
 			name: "snapshot", path: "/v1/cluster/snapshot", role: fsm.RoleOperate,
-			methods: map[string]func(*exchange){http.MethodGet: (*exchange).saveSnapshot}, journalEvent: fsm.JournalSnapshotSaved,
+			methods: map[string]func(*exchange){http.MethodGet: (*exchange).saveSnapshot}, journalEvent: fsmpb.JournalSnapshotSaved,
 		},
 		{
 			name: "restore", path: "/v1/cluster/restore", role: fsm.RoleOperate,
-			methods: onPost((*exchange).restoreSnapshot), journalEvent: fsm.JournalSnapshotRestored,
+			methods: onPost((*exchange).restoreSnapshot), journalEvent: fsmpb.JournalSnapshotRestored,
 		},
 		{
 			name: "import", path: "/v1/admin/import", role: fsm.RoleOperate,
-			methods: onPost((*exchange).importDrivers), journalEvent: fsm.JournalDriversImported,
+			methods: onPost((*exchange).importDrivers), journalEvent: fsmpb.JournalDriversImported,
 		},
 		{
 			name: "import-record", path: "/v1/admin/import/record", role: fsm.RoleOperate,
@@ -161,7 +161,7 @@ func (s *Server) routeTable() []*route {
 	routes = append(routes, scheduleEditRoutes()...)
 	routes = append(routes, uploadRoutes()...)
 	routes = append(routes, webhookRoutes()...)
-	routes = append(routes, s.appRoutes...)
+	routes = append(routes, appRoutes()...)
 	routes = append(routes, &route{name: "openapi", path: "/v1/openapi.json", role: rolePublic, methods: onGet((*exchange).getOpenAPI)})
 	routes = append(routes, &route{
 		name: "spark-plugin", path: "/spark/ha-dispatcher-spark.jar", role: rolePublic, methods: onGet((*exchange).getSparkPlugin),
@@ -261,7 +261,9 @@ func (r *route) matchAPIPath(rest, tail string, takesID bool) (id, executor stri
 }
 
 // unescape decodes a path segment to valid UTF-8. A segment with a malformed escape sequence is taken literally.
-func unescape(segment string) string { return strings.ToValidUTF8(percent.Decode(segment), "\uFFFD") }
+func unescape(segment string) string {
+	return strings.ToValidUTF8(netutil.DecodePercent(segment), "\uFFFD")
+}
 
 // withoutDots resolves "." and "..". Unlike path.Clean, it keeps doubled slashes,
 // which mean an empty id.

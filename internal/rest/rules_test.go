@@ -20,7 +20,7 @@ const (
 // inState submits a driver and brings it into the given state. For RETRYING, the
 // driver is supervised and has failed once.
 func inState(n *node, supervise bool, task ...int32) string {
-	id := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+	id := n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "driver-20261122112319-", Name: "t", Cores: 1, MemMib: 1408, Supervise: supervise,
 	}).DriverId
 	if task == nil {
@@ -29,7 +29,7 @@ func inState(n *node, supervise bool, task ...int32) string {
 	n.launchDriver(id, nil)
 	d, _ := n.state.Driver(id)
 	for _, s := range task {
-		n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{
+		n.apply("", fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{
 			{TaskId: d.Current().TaskID, State: s, Message: "as told", Uuid: []byte{byte(s)}},
 		}})
 	}

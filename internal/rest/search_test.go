@@ -28,8 +28,8 @@ func withRepeatedSecret(t *testing.T, owner string) (n *node, id string) {
 	}
 	n = newNode()
 	submission := &fsmpb.SubmitDriver{IdPrefix: "driver-", User: owner, MainClass: "org." + redact.Mask + ".Main", Spec: spec}
-	id = n.apply("", fsm.NumberSubmitDriver, submission).DriverId
-	n.launchDriver(id, &fsm.Status{State: int32(fsm.TaskFailed), Message: "no volume " + redact.Mask + " on disk 3"})
+	id = n.apply("", fsmpb.NumberSubmitDriver, submission).DriverId
+	n.launchDriver(id, &fsm.Status{State: int32(fsmpb.TaskFailed), Message: "no volume " + redact.Mask + " on disk 3"})
 	return n, id
 }
 

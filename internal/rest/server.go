@@ -15,9 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/apps"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest/sse"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // Server handles HTTP requests for one node. It has no state about drivers: it
@@ -43,12 +41,15 @@ type Server struct {
 	stopping     chan struct{}              // closed when the server stops, which ends all streaming responses
 	stopOnce     sync.Once
 
-	logStreams    *httplimit.Limiter      // readers of a task's output
-	livePages     *httplimit.Limiter      // open pages of the web UI
-	appStreams    *httplimit.Limiter      // event streams and task connections of applications
-	encodedEvents sse.EncodeCache[[]byte] // the events of GET /v1/events, encoded once for all readers
-	apps          *apps.Service           // serves applications in client mode
-	appRoutes     []*route                // the routes that package apps has mounted
+	logStreams    *httplimit.Limiter // readers of a task's output
+	livePages     *httplimit.Limiter // open pages of the web UI
+	appStreams    *httplimit.Limiter // event streams and task connections of applications
+	encodedEvents sseCache[[]byte]   // the events of GET /v1/events, encoded once for all readers
+
+	apps             Applications           // nil if the node hosts none
+	heartbeats       *heartbeats            // commits the heartbeats of the applications' drivers
+	appRouter        *appRouter             // passes the feed's changes to the event streams of applications
+	encodedAppEvents sseCache[encodedEvent] // the events of those streams, encoded once for all readers
 }
 
 // New creates a server. It reads the token file and the certificates, so that
@@ -86,9 +87,10 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 		livePages:    httplimit.NewLimiter(cfg.Limits.MaxLivePages),
 		bodyMemory:   httplimit.NewLimiter(int(cfg.Limits.MaxBodyMemory)),
 		stopping:     make(chan struct{}),
+		apps:         cfg.Applications,
+		heartbeats:   newHeartbeats(cfg.Applications),
 	}
-	// The order matters: apps.New fills appRoutes, which go into the route table, and newMetrics reads that table.
-	s.apps = apps.New(cfg.Applications, appNode{s.service, s})
+	s.appRouter = newAppRouter(s.service.Feed)
 	s.routes = s.routeTable()
 	if s.metrics, err = newMetrics(s, reg); err != nil {
 		return nil, err
@@ -110,12 +112,15 @@ func (s *Server) newHTTPServer(h http.Handler) *http.Server {
 		Handler:           h,
 		ReadHeaderTimeout: l.ReadHeaderTimeout, ReadTimeout: l.ReadTimeout,
 		WriteTimeout: 0, // set per response, since a submission may first wait for a leader
-		IdleTimeout:  l.IdleTimeout, MaxHeaderBytes: l.MaxHeaderBytes,
+		IdleTimeout:  idleTimeout, MaxHeaderBytes: l.MaxHeaderBytes,
 		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
 		ConnState: s.conns.OnStateChange, ConnContext: s.auth.withPeer,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 }
+
+// idleTimeout is how long a connection stays open between two requests.
+const idleTimeout = 2 * time.Minute
 
 // maxHTTP2Streams is the maximum number of requests at once on an HTTP/2 connection. It is enough for a
 // browser with many open pages.
@@ -125,7 +130,7 @@ const maxHTTP2Streams = 32
 // closes ln. If TLS is configured, it serves HTTPS.
 func (s *Server) Serve(ln net.Listener) error {
 	if s.auth.servesOwnUser() {
-		peeruser.WarnIfUnsupported(ln, s.log)
+		netutil.WarnIfPeerUserUnknown(ln, s.log)
 	}
 	if s.tlsConfig != nil {
 		return serveResult(s.httpServer.ServeTLS(ln, "", ""))
@@ -151,7 +156,8 @@ func serveResult(err error) error {
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopStreams()
 	defer s.access.close()
-	defer s.apps.Wait()
+	defer s.appRouter.wait()
+	defer s.heartbeats.wait()
 	var group errgroup.Group
 	group.Go(func() error { return s.httpServer.Shutdown(ctx) })
 	group.Go(func() error { return s.sparkServer.Shutdown(ctx) })
@@ -162,7 +168,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) Close() error {
 	s.stopStreams()
 	defer s.access.close()
-	defer s.apps.Wait()
+	defer s.appRouter.wait()
+	defer s.heartbeats.wait()
 	return errors.Join(s.httpServer.Close(), s.sparkServer.Close())
 }
 
@@ -171,7 +178,8 @@ func (s *Server) Close() error {
 // once.
 func (s *Server) stopStreams() {
 	s.stopOnce.Do(func() { close(s.stopping) })
-	s.apps.Stop()
+	s.heartbeats.stop()
+	s.appRouter.stop()
 }
 
 // ServeHTTP handles one request. It works with any http.Server, but the

@@ -25,7 +25,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -486,11 +486,11 @@ func TestACertificateIsReadAgainWhenItChanges(t *testing.T) {
 
 // sparkPort serves the port for spark-submit on loopback, for one trusted network.
 // It returns its log and a function that sends a request with ann's token to it.
-func sparkPort(t *testing.T, network string) (*Server, *logbuffer.Buffer, func(method, path, body string) (int, string)) {
+func sparkPort(t *testing.T, network string) (*Server, *testutil.LogBuffer, func(method, path, body string) (int, string)) {
 	cfg := testConfig()
 	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)
 	cfg.Auth.TrustedNetworks = []netip.Prefix{netip.MustParsePrefix(network)}
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	s, err := New(cfg, newNode(), slog.New(slog.NewTextHandler(&log, nil)), nil)
 	assert.NoError(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -42,7 +42,7 @@ func TestSparkSubmitGetsEveryFailureAsPlainText(t *testing.T) {
 func TestOnlySubmissionsOfSparkSubmitGetPlainText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTeams(t)
-		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"root"}}})
+		c.must(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"root"}}})
 		for _, header := range [][2]string{{"Java/17.0.1", ""}, {"curl/8.1", "utf-8"}, {"ha-dispatcher", ""}} {
 			headers := append([]string{"User-Agent", header[0], "charset", header[1]}, c.headers["eve"]...)
 			w := do(c.server, "POST", "/v1/submissions/create", minimal, headers...)

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -28,9 +29,10 @@ func TestOnlyTheOwnerAndOperatorsSeeTheValuesOfVariables(t *testing.T) {
 			{Key: "spark.executorEnv.A", Value: "value-2"}, {Key: "spark.mesos.driverEnv.B", Value: "value-3"}, {Key: "spark.sql.x", Value: "shown"},
 		},
 	}))
-	id := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Cores: 1, Spec: spec}).DriverId
-	n.apply("", fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: "s", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{User: "ann", Spec: spec},
+	id := n.apply("", fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Cores: 1, Spec: spec}).DriverId
+	n.apply("", fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "s", Cron: "@daily", Timezone: "UTC", Overlap: schedule.OverlapForbid, Keep: 1,
+		Driver: &fsmpb.SubmitDriver{User: "ann", Spec: spec},
 	}})
 	annReads := assert.Must(n.CreateToken(t.Context(), &fsm.Token{Name: "laptop", User: "ann", Role: string(fsm.RoleRead)}, 0))
 	s := newServer(t, cfg, decoding{n})

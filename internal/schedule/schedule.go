@@ -1,7 +1,9 @@
-// Package schedule computes the times of cron expressions. It reads no clock.
+// Package schedule has the rules of schedules: when they are due, what happens if runs overlap, and how the outcomes of
+// their times are stored. It reads no clock.
 //
-// Parse returns the Times of an expression in a time zone. Times.After and Times.Before step through them, and
-// Times.DueAt tells a scheduler which run to start and how many it has missed.
+// [Parse] returns the [Times] of a cron expression in a time zone. [Times.After] and [Times.Before] step through them,
+// and [Times.DueAt] tells a scheduler which run to start and how many it has missed. A [Record] holds the [Outcome] of
+// each time.
 package schedule
 
 import (
@@ -9,7 +11,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	_ "time/tzdata" // images and minimal hosts have no time zones
 
 	"github.com/netresearch/go-cron"
 )

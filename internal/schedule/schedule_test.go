@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata" // images and minimal hosts have no time zones
 
 	"pgregory.net/rapid"
 )

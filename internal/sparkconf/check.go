@@ -68,9 +68,9 @@ func checkValue(k Key, name, value string) *ValueError {
 	return k.Check(name, value)
 }
 
-// CheckName says what is wrong with a name that is meant for a property under "dispatcher" in MesosPrefix, or for the default
-// of one, but is unknown. It returns "" for any other name. Only this program reads those properties, and some are
-// protections, so such a name is refused.
+// CheckName says what is wrong with an unknown name that looks like spark.mesos.dispatcher.*, also if it is misspelt or
+// follows the prefix DriverDefaults. It returns "" for any other name. Only this program reads those properties, and some
+// are security settings, so a misspelling must be refused rather than ignored.
 func CheckName(name string) (problem string) {
 	name = strings.TrimPrefix(name, DriverDefaults.Name)
 	rest, isMesos := strings.CutPrefix("spark."+strings.TrimPrefix(strings.ToLower(name), "spark."), MesosPrefix)

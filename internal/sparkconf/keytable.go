@@ -7,7 +7,7 @@ import "github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 // the table that Check validates against. See Key for the meaning of the fields.
 //
 // A key's Doc is its documentation, and docs/reference/configuration.md is generated from it. After a change, run
-// "go generate ./internal/sparkconf/...".
+// "go generate ./internal/sparkconf".
 
 // The spark.mesos.* properties.
 var (
@@ -36,9 +36,9 @@ var (
 		Doc: "maximum number of active applications that get their executors from the nodes"})
 
 	AppQueue = text(Key{Name: "spark.mesos.dispatcher.app.queue", Since: "ext", Readers: Dispatcher | Application,
-		Doc: "queue whose limits and guarantee apply to an application in client mode. On the nodes, it is the default for " +
-			"new applications that name none. " +
-			"If it is set in neither place, the application belongs to no queue. In cluster mode, the driver's queue applies instead"})
+		Doc: "queue whose limits and guarantee apply to an application in client mode. A value that is set on the nodes is the " +
+			"default for new applications. If neither the nodes nor the application set this key, " +
+			"the application belongs to no queue. In cluster mode, the driver's queue applies instead"})
 
 	AppUsers = list(Key{Name: "spark.mesos.dispatcher.app.users", Since: "ext", Readers: Dispatcher,
 		Doc: "users that the nodes may run executors as, in addition to the drivers' user; * allows any user"})
@@ -53,17 +53,19 @@ var (
 	// What jobs that have a Unix user may do in Docker.
 
 	AllowedImages = list(Key{Name: "spark.mesos.dispatcher.docker.images", Since: "ext", Readers: Dispatcher,
-		Doc: "with taskUser, the images that jobs may run in Docker: prefixes that end at a /, such as registry.example.com/spark/"})
+		Doc: "if taskUser is set, the Docker images that jobs may run. Each entry is a prefix of image names that ends at a /, " +
+			"such as registry.example.com/spark/"})
 
 	AllowedParameters = list(Key{Name: "spark.mesos.dispatcher.docker.parameters", Since: "ext", Readers: Dispatcher,
-		Doc: "with taskUser, the names of the Docker parameters that jobs may set, to any value, such as shm-size"})
+		Doc: "if taskUser is set, the Docker parameters that jobs may use, such as shm-size. Any value is allowed"})
 
 	AllowedVolumes = list(Key{Name: "spark.mesos.dispatcher.docker.volumes", Since: "ext", Readers: Dispatcher,
-		Doc: "with taskUser, the exact host paths that jobs may mount in Docker, each followed by :ro, or by :rw to allow both modes"})
+		Doc: "if taskUser is set, the exact host paths that jobs may mount in Docker. " +
+			"End each path with :ro to allow only reading, or with :rw to allow writing too"})
 
 	DockerUsers = family(Key{Name: "spark.mesos.dispatcher.docker.user.", Type: TypeText, Since: "ext", Readers: Dispatcher,
-		Doc: "UID:GID that the Unix user named after the prefix has on the agents. Its Docker containers run with these ids; " +
-			"without them, it gets none"})
+		Doc: "UID:GID that the Unix user named after the prefix has on the agents. " +
+			"That user's Docker containers run with these ids. A user without this key cannot run Docker containers"})
 
 	ClientCA = text(Key{Name: "spark.mesos.dispatcher.client.ca", Since: "ext", Readers: Application,
 		Doc: "PEM file with the CA certificate that the Spark plug-in trusts; implies HTTPS. Defaults to $HA_DISPATCHER_CA"})
@@ -97,33 +99,37 @@ var (
 
 	DriverDefaults = family(Key{Name: "spark.mesos.dispatcher.driverDefault.", Type: TypeText, Since: "2.1.0", Readers: Dispatcher,
 		Doc: "default value of the property named after the prefix, for drivers that do not set it. " +
-			"This includes the time limits, the retry limit and the queue. A node warns at startup about a default that has " +
-			"no effect, such as one for the size, constraints or environment of drivers"})
+			"Defaults also work for the time limits, the retry limit and the queue. Some have no effect, " +
+			"such as those for a driver's size, constraints or environment, and a node warns about these at startup"})
 
 	DriverMaster = text(Key{Name: "spark.mesos.dispatcher.driverMaster", Since: "ext", Readers: Submission | Dispatcher,
-		Doc: "--master for drivers, instead of the dispatcher's own Mesos master. spark+mesos:// without hosts means the dispatcher's nodes, and does not need libmesos"})
+		Doc: "--master for drivers, instead of the dispatcher's own Mesos master. With spark+mesos:// and no hosts, " +
+			"drivers get their executors from this cluster's nodes, and do not need libmesos"})
 
 	DispatcherFailoverTimeout = duration(Key{Name: "spark.mesos.dispatcher.failoverTimeout", Unit: "s", Default: "2147483647", Since: "ext", Readers: Dispatcher,
 		Doc: "how long Mesos keeps drivers running while no dispatcher is connected; defaults to {default} s (68 years), as in Spark"})
 
 	FairShares = boolean(Key{Name: "spark.mesos.dispatcher.fairShares", Default: "false", Since: "ext", Readers: Dispatcher,
-		Doc: "serves queues of equal priority by their weighted shares of the cluster, " +
-			"and the users within a queue by their own shares, instead of serving the oldest job first"})
+		Doc: "divides the cluster among queues of equal priority according to their weights, " +
+			"instead of serving the oldest job first. Within a queue, the user who holds the smallest share is served first"})
 
 	HistoryServerURL = text(Key{Name: "spark.mesos.dispatcher.historyServer.url", Since: "2.1.0", Readers: Dispatcher | WebUI,
 		Doc: "base URL of a Spark history server, for links to applications that have ended"})
 
 	HoldAfter = duration(Key{Name: "spark.mesos.dispatcher.holdAfter", Unit: "s", Default: "30s", Since: "ext", Readers: Dispatcher,
-		Doc: "how long a driver that fits no offer or limit waits before it claims room, so that smaller drivers cannot starve it; 0 disables this"})
+		Doc: "how long a queued driver waits before resources are set aside for it (a claim), " +
+			"so that smaller drivers cannot starve it; 0 disables these claims"})
 
 	HoldCommandSet = integer(Key{Name: "spark.mesos.dispatcher.holdCommandSet", Min: atLeast(commandset.Oldest),
 		Since: "ext", Readers: Dispatcher,
-		Doc: "keeps the cluster from moving beyond this command set, so that an upgrade can be rolled back even after the last node. " +
-			"Newer features stay off while any member has this setting. [Upgrade](../runbooks.md#upgrade) has the value"})
+		Doc: "keeps the cluster at or below this command set (the version of its replicated commands), " +
+			"so that you can roll back even after upgrading the last node. " +
+			"Newer features stay off while any member has this setting. [The upgrade runbook](../runbooks.md#upgrade) gives the " +
+			"value to use"})
 
 	HoldFor = duration(Key{Name: "spark.mesos.dispatcher.holdFor", Unit: "s", Default: "60s", Since: "ext", Readers: Dispatcher,
-		Doc: "how long the leader keeps the offers of a claimed agent from other frameworks at a time. It is also the minimum time " +
-			"for which a job that claims room waits for work that started after it"})
+		Doc: "how long at a time the leader holds an agent's offers for a waiting driver, so that other frameworks cannot take " +
+			"them. Also, a job that claims resources on an agent waits at least this long for newer work there to end"})
 
 	PreemptAfter = duration(Key{Name: "spark.mesos.dispatcher.preemptAfter", Unit: "s", Default: "30s", Since: "ext", Readers: Dispatcher,
 		Doc: "how long a job that fits its queue's guarantee waits before executors are preempted for it"})
@@ -132,7 +138,8 @@ var (
 		Doc: "how long a preempted executor has to decommission before it is killed; at most 30s"})
 
 	CountLaunched = boolean(Key{Name: "spark.mesos.dispatcher.maxDrivers.countLaunched", Default: "false", Since: "ext", Readers: Dispatcher,
-		Doc: "applies spark.mesos.maxDrivers to launched drivers, as Spark does, instead of waiting ones. Its default is then Spark's, 200"})
+		Doc: "applies spark.mesos.maxDrivers to launched drivers, as Spark does, instead of waiting ones. " +
+			"The default of spark.mesos.maxDrivers is then 200, as in Spark"})
 
 	ReserveForExecutors = boolean(Key{Name: "spark.mesos.dispatcher.reserveForExecutors", Default: "true", Since: "ext", Readers: Dispatcher,
 		Doc: "launches a driver with a spark+mesos:// master only when there is also room for its first executor, so that drivers cannot fill the cluster and deadlock"})
@@ -150,16 +157,17 @@ var (
 		Doc: "how often to ask Mesos for the state of all drivers"})
 
 	HistoryDays = integer(Key{Name: "spark.mesos.dispatcher.retainedDays", Default: "30", Min: atLeast(7), Max: 3650, Since: "ext",
-		Readers: Dispatcher, Doc: "number of days for which the outcome of a job is kept after its record"})
+		Readers: Dispatcher, Doc: "number of days for which the history keeps a job's outcome after its full record is deleted"})
 
 	HistoryMiB = integer(Key{Name: "spark.mesos.dispatcher.retainedMiB", Unit: "MiB", Default: "144", Min: atLeast(16), Max: 65_536,
-		Since: "ext", Readers: Dispatcher, Doc: "memory for the history: two thirds for outcomes, and one for the records of failures"})
+		Since: "ext", Readers: Dispatcher, Doc: "memory for the history of jobs: two thirds for their outcomes, " +
+			"and one third for the full records of failed jobs"})
 
 	RequestsKept = integer(Key{Name: "spark.mesos.dispatcher.requestsKept", Default: "65536", Min: atLeast(1), Max: 10_000_000, Since: "ext", Readers: Dispatcher,
 		Doc: "how many requests to remember, so that a retry gets the original response; defaults to {default}. " +
-			"Requests with and without an `Idempotency-Key` are counted separately. Those with a key are kept for at least a day, " +
-			"unless there are more than four times this number. A request that created a driver or application does not count, " +
-			"and is remembered for as long as that record exists"})
+			"Requests with and without an `Idempotency-Key` are counted separately. Requests with a key are kept for at least a " +
+			"day, unless there are more than four times this many. A request that created a driver or application does not " +
+			"count, and is remembered for as long as that driver or application is retained"})
 
 	MaxRetries = integer(Key{Name: "spark.mesos.dispatcher.supervise.maxRetries", Default: "0", Min: atLeast(0), Max: 1_000_000, Since: "ext", Readers: Dispatcher,
 		Doc: "maximum number of restarts of a supervised driver; 0 means no limit"})
@@ -171,9 +179,9 @@ var (
 		Doc: "task states after which a supervised driver is restarted; by default, TASK_FAILED and the states of a lost task"})
 
 	TaskUser = text(Key{Name: "spark.mesos.dispatcher.taskUser", Since: "ext", Readers: Dispatcher,
-		Doc: "Unix user that drivers and executors run as. It must exist on all agents. If it is set, the nodes refuse to run jobs " +
-			"as root or as their own user, and allow in containers only what spark.mesos.dispatcher.docker.* lists. " +
-			"A node that serves other users needs either this or spark.mesos.dispatcher.runJobsAsNodeUser"})
+		Doc: "Unix user that drivers and executors run as. It must exist on all agents. If this key is set, the nodes refuse to " +
+			"run jobs as root or as the nodes' own user. Containers may then use only what spark.mesos.dispatcher.docker.* " +
+			"allows. A node that serves other users needs either this key or spark.mesos.dispatcher.runJobsAsNodeUser"})
 
 	RunJobsAsNodeUser = boolean(Key{Name: "spark.mesos.dispatcher.runJobsAsNodeUser", Default: "false", Since: "ext", Readers: Dispatcher,
 		Doc: "lets other users' jobs run as the nodes' own Unix user. " +
@@ -183,8 +191,9 @@ var (
 		Doc: "file of tokens that can only read /metrics, one NAME:TOKEN per line"})
 
 	Unreachable = text(Key{Name: "spark.mesos.dispatcher.unreachable", Choices: []string{"relaunch", "wait"}, Default: "relaunch", Since: "ext", Readers: Dispatcher,
-		Doc: "what to do with a driver on a silent agent, unless it has asked to run once. With relaunch, a supervised driver " +
-			"starts again elsewhere, and any other is LOST. With wait, both wait for the agent"})
+		Doc: "what to do with drivers whose agent is unreachable. With relaunch, supervised drivers start again elsewhere, and " +
+			"the others become LOST. With wait, all drivers wait for the agent. Some drivers always wait, " +
+			"such as those with a --run-name"})
 
 	DispatcherWebUIURL = text(Key{Name: "spark.mesos.dispatcher.webui.url", Since: "2.0.0", Readers: Dispatcher,
 		Doc: "web UI URL to advertise to Mesos, instead of the address on which the web UI is served"})
@@ -194,8 +203,8 @@ var (
 
 	DriverFailoverTimeout = double(Key{Name: "spark.mesos.driver.failoverTimeout", Unit: "s", Default: "0.0", Min: atLeast(0), Since: "2.3.0", Readers: Application,
 		Doc: "how long an application's executors are kept while its driver is disconnected. " +
-			"If it is not set, the Spark plug-in uses 2 minutes, and other clients get spark.mesos.dispatcher.app.failoverTimeout. " +
-			"A value of 0 also selects that setting"})
+			"If this key is 0 or not set, spark.mesos.dispatcher.app.failoverTimeout applies. The Spark plug-in, however, " +
+			"uses 2 minutes if the key is not set"})
 
 	FrameworkID = text(Key{Name: "spark.mesos.driver.frameworkId", Since: "2.1.0", Readers: Application,
 		Doc: "framework id that the application registers with; set by the dispatcher"})
@@ -204,8 +213,8 @@ var (
 		Doc: "Mesos labels for the driver's task: key:value,key:value"})
 
 	MesosDriverOverhead = integer(Key{Name: "spark.mesos.driver.memoryOverhead", Unit: "MiB", Min: atLeast(0), Since: "-", Readers: Submission,
-		Doc: "memory for the driver's container on top of the heap; defaults to spark.driver.memoryOverhead. Without either, " +
-			"it is the heap times spark.driver.memoryOverheadFactor, but at least 384 MiB"})
+		Doc: "memory for the driver's container on top of the heap; defaults to spark.driver.memoryOverhead. If neither is set, " +
+			"the overhead is the heap size times spark.driver.memoryOverheadFactor, but at least 384 MiB"})
 
 	DriverSecretEnvKeys = list(Key{Name: "spark.mesos.driver.secret.envkeys", Since: "2.3.0", Readers: Submission,
 		Doc: "environment variables that receive the driver's secrets"})
@@ -232,7 +241,8 @@ var (
 		Doc: "pulls the image even if the agent already has it"})
 
 	Checkpoint = boolean(Key{Name: "spark.mesos.executor.checkpoint", Default: "true", Since: "ext", Readers: Application,
-		Doc: "keep executors running while their Mesos agent restarts; fixed when the application first registers. In fine-grained mode, the default is false, and only Go programs can turn it on"})
+		Doc: "keep executors running while their Mesos agent restarts; cannot be changed after the application first registers. " +
+			"In fine-grained mode, the default is false, and only Go programs can turn it on"})
 
 	DockerImage = text(Key{Name: "spark.mesos.executor.docker.image", Since: "1.4.0", Readers: Application | Submission,
 		Doc: "Docker image for executors and drivers"})
@@ -247,13 +257,13 @@ var (
 		Doc: "volumes to mount: [host_path:]container_path[:ro|:rw]; requires an image"})
 
 	ExecutorHome = text(Key{Name: "spark.mesos.executor.home", Since: "1.1.1", Readers: Dispatcher | Application | Submission,
-		Doc: "Spark's directory on the agents. If set on the nodes, it applies only to the executors of applications that " +
-			"name no directory"})
+		Doc: "Spark's directory on the agents. A value that is set on the nodes applies only to executors, " +
+			"and only if their application does not set its own"})
 
 	MesosExecutorOverhead = integer(Key{Name: "spark.mesos.executor.memoryOverhead", Unit: "MiB", Min: atLeast(0), Since: "1.1.1", Readers: Application,
 		Doc: "memory for an executor's container on top of the heap; defaults to the heap times " +
-			"spark.executor.memoryOverheadFactor, but at least 384 MiB. If this key is not set, the Spark plug-in tries " +
-			"spark.executor.memoryOverhead first, and adds off-heap memory and Python's memory"})
+			"spark.executor.memoryOverheadFactor, but at least 384 MiB. If this key is not set, " +
+			"the Spark plug-in prefers spark.executor.memoryOverhead to that default, and adds the off-heap and PySpark memory"})
 
 	ExecutorSecretEnvKeys = list(Key{Name: "spark.mesos.executor.secret.envkeys", Since: "2.3.0", Readers: Application,
 		Doc: "environment variables that receive the executors' secrets"})
@@ -271,18 +281,18 @@ var (
 		Doc: "extra cores that each coarse-grained executor advertises to Spark without taking them from Mesos"})
 
 	FetcherCache = boolean(Key{Name: "spark.mesos.fetcherCache.enable", Default: "false", Since: "2.1.0", Readers: Application | Submission | Dispatcher,
-		Doc: "lets agents cache fetched files for later tasks; fine-grained executors don't use it"})
+		Doc: "lets agents cache fetched files for later tasks; fine-grained executors don't use the cache"})
 
 	MaxGPUs = integer(Key{Name: "spark.mesos.gpus.max", Default: "0", Min: atLeast(0), Since: "2.1.0", Readers: Application | Dispatcher,
-		Doc: "maximum number of GPUs for an application. With spark.executor.resource.gpu.amount, 0 means no limit. Without " +
-			"it, executors take all the GPUs in an offer, up to this limit. The dispatcher gets offers with GPUs only if this " +
-			"is above 0"})
+		Doc: "maximum number of GPUs for an application. If spark.executor.resource.gpu.amount is set, 0 means no limit. If it " +
+			"is not set, executors take all the GPUs in an offer, up to this limit. " +
+			"Mesos offers GPUs to the dispatcher only if the dispatcher's own value is above 0"})
 
 	MaxDrivers = integer(Key{Name: "spark.mesos.maxDrivers", Default: "10000", Min: atLeast(1), Max: 10_000_000,
 		Since: "1.4.0", Readers: Dispatcher,
 		Doc: "maximum number of drivers that wait for agents; further submissions are rejected. " +
-			"Drivers that a limit holds back count separately, up to this many for each queue and user. " +
-			"A queue with a guarantee, or any queue with fair shares, also has its own count. " +
+			"Drivers that wait because of a limit are counted separately for each queue and user. " +
+			"The maximum also applies separately to each queue that has a guarantee, and to every queue if fair shares are on. " +
 			"Spark counts launched drivers instead; see spark.mesos.dispatcher.maxDrivers.countLaunched"})
 
 	MesosExecutorCores = double(Key{Name: "spark.mesos.mesosExecutor.cores", Default: "1.0", Min: atLeast(0), Since: "1.4.0", Readers: Application,
@@ -304,7 +314,7 @@ var (
 		Doc: "base URL of the Mesos web UI, for links to sandboxes"})
 
 	RejectOffer = duration(Key{Name: "spark.mesos.rejectOfferDuration", Unit: "s", Default: "120s", Since: "2.2.0", Readers: Dispatcher | Application,
-		Doc: "how long Mesos waits before it offers resources again that the dispatcher has declined. For an application, it " +
+		Doc: "how long Mesos waits before it offers declined resources to the dispatcher again. For an application, it " +
 			"mainly provides the default of the next two keys"})
 
 	RejectOfferAtMaxCores = duration(Key{Name: "spark.mesos.rejectOfferDurationForReachedMaxCores", Unit: "s", Since: "2.0.0", Readers: Application,
@@ -339,7 +349,7 @@ var (
 		Doc: "maximum total size of all users' uploaded files"})
 
 	UploadMinFreeDisk = memory(Key{Name: "spark.mesos.dispatcher.upload.minFreeDisk", Unit: "m", Default: "2g", Since: "ext", Readers: Dispatcher,
-		Doc: "disk space that uploaded files leave free for the log and its snapshots"})
+		Doc: "disk space that uploads must leave free for the Raft log and its snapshots"})
 
 	URIs = list(Key{Name: "spark.mesos.uris", Since: "1.5.0", Readers: Dispatcher | Submission | Application,
 		Doc: "files that agents fetch into the sandboxes of drivers and executors"})

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 )
 
 // This file converts sizes and durations from the lenient syntax of package units to Spark's, which values.go parses.

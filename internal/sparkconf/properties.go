@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // MaxPropertiesSize is the maximum size of a properties file, in bytes.
@@ -79,7 +79,7 @@ func ParsePropertiesFunc(r io.Reader, ignored func(line int)) (map[string]string
 		switch {
 		case strings.HasPrefix(key, "spark."):
 			out[key] = strings.TrimFunc(value, func(r rune) bool { return r <= ' ' && r != '\n' && r != '\r' })
-		case CheckName(key) != "", key == "--conf" && strings.HasPrefix(value, MesosPrefix+"dispatcher."): // it may be a protection
+		case CheckName(key) != "", key == "--conf" && strings.HasPrefix(value, MesosPrefix+"dispatcher."): // maybe a security setting
 			return nil, &SyntaxError{Line: firstLine, Reason: `a property of the dispatcher must start its line with "spark."`}
 		default:
 			ignored(firstLine)

@@ -89,7 +89,7 @@ var otherManagers = []Replacement{
 	{"spark.yarn.queue", Submission, "use --queue (spark.mesos.dispatcher.queue)"},
 	{"spark.yarn.priority", Submission, "use --queue, with a queue that has a priority"},
 	{"spark.yarn.maxAppAttempts", Submission,
-		"for 1, remove it; else use --supervise, and one less in spark.mesos.driver.supervise.maxRetries"},
+		"if it is 1, remove it; otherwise use --supervise, and set spark.mesos.driver.supervise.maxRetries to one less"},
 	{"spark.yarn.tags", Submission, "use spark.mesos.driver.labels=KEY:VALUE,KEY:VALUE"},
 	{"spark.yarn.submit.waitAppCompletion", Submission, "use 'ha-dispatcher submit --wait'"},
 	{"spark.yarn.am.nodeLabelExpression", Submission, "use spark.mesos.driver.constraints"},

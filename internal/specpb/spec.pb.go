@@ -7,7 +7,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb/spec.proto
+// source: github.com/ha-dispatcher/ha-dispatcher/internal/specpb/spec.proto
 
 package specpb
 
@@ -36,7 +36,7 @@ type KeyValue struct {
 
 func (x *KeyValue) Reset() {
 	*x = KeyValue{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +48,7 @@ func (x *KeyValue) String() string {
 func (*KeyValue) ProtoMessage() {}
 
 func (x *KeyValue) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +61,7 @@ func (x *KeyValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyValue.ProtoReflect.Descriptor instead.
 func (*KeyValue) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescGZIP(), []int{0}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *KeyValue) GetKey() string {
@@ -103,7 +103,7 @@ type Spec struct {
 
 func (x *Spec) Reset() {
 	*x = Spec{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -115,7 +115,7 @@ func (x *Spec) String() string {
 func (*Spec) ProtoMessage() {}
 
 func (x *Spec) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -128,7 +128,7 @@ func (x *Spec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spec.ProtoReflect.Descriptor instead.
 func (*Spec) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescGZIP(), []int{1}
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Spec) GetName() string {
@@ -250,11 +250,11 @@ func (x *Spec) GetFetchCommandFiles() bool {
 	return false
 }
 
-var File_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto protoreflect.FileDescriptor
+var File_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto protoreflect.FileDescriptor
 
-const file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc = "" +
+const file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDesc = "" +
 	"\n" +
-	"Cgithub.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb/spec.proto\x12\x14hadispatcher.spec.v1\"2\n" +
+	"Agithub.com/ha-dispatcher/ha-dispatcher/internal/specpb/spec.proto\x12\x14hadispatcher.spec.v1\"2\n" +
 	"\bKeyValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\xc6\x04\n" +
@@ -280,26 +280,26 @@ const file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_r
 	"\tsupervise\x18\x0e \x01(\bR\tsupervise\x12\x14\n" +
 	"\x05queue\x18\x0f \x01(\tR\x05queue\x12 \n" +
 	"\vconstraints\x18\x10 \x01(\tR\vconstraints\x12.\n" +
-	"\x13fetch_command_files\x18\x11 \x01(\bR\x11fetchCommandFilesB:Z8github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpbb\x06proto3"
+	"\x13fetch_command_files\x18\x11 \x01(\bR\x11fetchCommandFilesB8Z6github.com/ha-dispatcher/ha-dispatcher/internal/specpbb\x06proto3"
 
 var (
-	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescOnce sync.Once
-	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescData []byte
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescOnce sync.Once
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescData []byte
 )
 
-func file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescGZIP() []byte {
-	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescOnce.Do(func() {
-		file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc)))
+func file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescGZIP() []byte {
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescOnce.Do(func() {
+		file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDesc)))
 	})
-	return file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescData
+	return file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDescData
 }
 
-var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
-var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_goTypes = []any{
+var file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_goTypes = []any{
 	(*KeyValue)(nil), // 0: hadispatcher.spec.v1.KeyValue
 	(*Spec)(nil),     // 1: hadispatcher.spec.v1.Spec
 }
-var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_depIdxs = []int32{
+var file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_depIdxs = []int32{
 	0, // 0: hadispatcher.spec.v1.Spec.environment:type_name -> hadispatcher.spec.v1.KeyValue
 	0, // 1: hadispatcher.spec.v1.Spec.properties:type_name -> hadispatcher.spec.v1.KeyValue
 	2, // [2:2] is the sub-list for method output_type
@@ -309,26 +309,26 @@ var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_dep
 	0, // [0:2] is the sub-list for field type_name
 }
 
-func init() { file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_init() }
-func file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_init() {
-	if File_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto != nil {
+func init() { file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_init() }
+func file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_init() {
+	if File_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto != nil {
 		return
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_goTypes,
-		DependencyIndexes: file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_depIdxs,
-		MessageInfos:      file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes,
+		GoTypes:           file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_goTypes,
+		DependencyIndexes: file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_depIdxs,
+		MessageInfos:      file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_msgTypes,
 	}.Build()
-	File_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto = out.File
-	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_goTypes = nil
-	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_depIdxs = nil
+	File_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto = out.File
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_goTypes = nil
+	file_github_com_ha_dispatcher_ha_dispatcher_internal_specpb_spec_proto_depIdxs = nil
 }

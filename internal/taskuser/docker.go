@@ -12,7 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -162,7 +162,7 @@ func unlisted(key, kind, item, list string, allowed []string) error {
 // could have replaced with a link to any file.
 func checkArchives(uris []mesos.CommandInfo_URI) error {
 	for _, uri := range uris {
-		packed := container.UnpackedByMesos(strings.TrimRight(uri.Value, "/")) || container.UnpackedByMesos(uri.GetOutputFile())
+		packed := spark.UnpackedByMesos(strings.TrimRight(uri.Value, "/")) || spark.UnpackedByMesos(uri.GetOutputFile())
 		if packed && uri.GetExtract() && !uri.GetExecutable() {
 			return &mesosutil.ParseError{Key: mesosutil.DockerImageKey, Kind: "archive", Reason: "on this cluster, agents do not unpack " +
 				mesosutil.URIFileName(uri.Value) + " for a Docker container; put its files into the image, or use " + sparkconf.Archives.Name}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth/failedlaunch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -141,7 +141,7 @@ func TestAnAgentThatLacksTheUnixUserOfOneTeamStaysInServiceForTheOthers(t *testi
 		c := &breakable{hosting: teams.hosting}
 		c.Must(teams.runAs(c.WaitReady(), "u-etl", "ann"))
 		c.WaitDriverState(c.submitWith("other", nil), fsm.DriverRunning)
-		for i, others := 0, c.launchedOn("a"); c.launchedOn("a") < others+failedlaunch.AgentLimit; i++ { // Mesos offers agents in random order
+		for i, others := 0, c.launchedOn("a"); c.launchedOn("a") < others+agenthealth.AgentLimit; i++ { // Mesos offers agents in random order
 			c.WaitDriverState(c.submitWith(fmt.Sprint("etl", i), inETL), fsm.DriverRunning)
 		}
 		time.Sleep(10 * time.Second)

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
@@ -41,7 +41,7 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{TuneHost: echoExecutors})
 		h.WaitReady()
-		framework := h.scheduledRun(t)
+		frameworkID := h.scheduledRun(t)
 		limit := func(cores float64) {
 			h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: &cores}, nil)
 		}
@@ -60,7 +60,8 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 		defer cancel()
 		var sessions []*taskDriver
 		for _, id := range []string{"fine-1", "fine-2"} {
-			h.register(application(id, mesosutil.FrameworkIDKey, framework, "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false",
+			h.register(application(id, mesosutil.FrameworkIDKey, frameworkID, "spark.mesos.coarse", "false",
+				"spark.dynamicAllocation.enabled", "false",
 				"spark.mesos.mesosExecutor.cores", "0.25"))
 			d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
 			sessions = append(sessions, d)
@@ -89,10 +90,10 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 		progress()
 		coarse := []string{"coarse-1", "coarse-2"}
 		for _, id := range coarse {
-			h.register(application(id, mesosutil.FrameworkIDKey, framework, "spark.executor.cores", "2"))
+			h.register(application(id, mesosutil.FrameworkIDKey, frameworkID, "spark.executor.cores", "2"))
 			h.scale(id, 1)
 		}
-		h.crashes(backend.FailIntentCommitted, func() {}).Start()
+		h.crashes(framework.FailIntentCommitted, func() {}).Start()
 		for _, id := range coarse {
 			h.running(id, 1)
 		}

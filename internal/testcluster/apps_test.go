@@ -21,7 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -39,7 +39,7 @@ func newHosting(t testing.TB, opts testcluster.Options) *hosting {
 	opts.Backends = true
 	opts.Mesos.Resources = cmp.Or(opts.Mesos.Resources, "cpus:256;mem:262144;ports:[31000-31999]")
 	more := opts.TuneHost
-	opts.TuneHost = func(hc *host.Config) {
+	opts.TuneHost = func(hc *apphost.Config) {
 		if more != nil {
 			more(hc)
 		}
@@ -200,7 +200,7 @@ func each(ids []string, do func(id string)) {
 // kills one of its executors while the leader dies. Every acknowledged request
 // takes effect, and all other executors keep running.
 func TestManyApplicationsOutliveTheLeader(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		leader := h.WaitReady()
@@ -344,7 +344,7 @@ func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
 		}
 		// Once another application has timed out, the new leader has also checked the first one.
 		silent := application("silent")
-		silent.FailoverTimeoutMs = host.MinFailoverTimeout.Milliseconds()
+		silent.FailoverTimeoutMs = apphost.MinFailoverTimeout.Milliseconds()
 		h.register(silent) // although the third node has not started yet
 		h.await("silent", "its timeout", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 		h.ok("POST", "/v1/apps/app/heartbeat", nil, nil)

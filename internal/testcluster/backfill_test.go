@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -19,7 +20,7 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		c.WaitReady()
 		cl, days := clientOf(t, c), make(chan string, 100)
 		yearly := scheduled("0 0 1 1 *")
-		yearly.Overlap, yearly.Timezone = fsm.OverlapForbid, "Europe/Berlin"
+		yearly.Overlap, yearly.Timezone = schedule.OverlapForbid, "Europe/Berlin"
 		yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = c.Journal.Script(func(p *localmesos.Process, args []string) int {
 			days <- args[0] + "/" + p.Getenv("HA_DISPATCHER_PREVIOUS_SCHEDULED_DATE")
 			switch p.Getenv("HA_DISPATCHER_SCHEDULED_DATE") {

@@ -16,10 +16,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -182,7 +183,7 @@ func TestADriverThatWaitsTooLongForAnotherAgentSaysWhy(t *testing.T) {
 }
 
 func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, leave := range map[string]func(*localmesos.Mesos){
 		"it is disconnected":    func(*localmesos.Mesos) {},
 		"the registry is empty": (*localmesos.Mesos).LoseRegistry,
@@ -207,7 +208,7 @@ func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
 }
 
 func TestADriverWaitsForALostAgentAfterAQuietTimeAndAFailover(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBreakable(t, testcluster.Options{})
 		c.errors.Store("a", dockerIsDown)
@@ -308,7 +309,7 @@ func (c *breakable) loseRegistry() (plain, supervised string) {
 	c.Must(c.Mesos.DisconnectAgent(c.agentID("a")))
 	c.Mesos.LoseRegistry()
 	c.WaitDriver(plain, func(d *fsm.Driver) bool { // a follower may not know of the launch yet
-		return d.State == fsm.DriverRunning && d.Current().Last.State == int32(fsm.TaskUnknown)
+		return d.State == fsm.DriverRunning && d.Current().Last.State == int32(fsmpb.TaskUnknown)
 	})
 	return plain, supervised
 }
@@ -344,7 +345,7 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 }
 
 func TestADriverWhoseAgentStaysUnknownIsLostAfterTenMinutes(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBreakable(t, testcluster.Options{})
 		plain, supervised := c.loseRegistry()

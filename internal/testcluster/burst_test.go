@@ -44,7 +44,7 @@ func newBurstOn(t *testing.T, master string, conf map[string]string) *burst {
 	conf["spark.home"], conf["spark.mesos.dispatcher.driverMaster"], conf["spark.mesos.dispatcher.pluginUri"] = b.home, "spark+mesos://", script
 	b.Cluster = testcluster.New(t, testcluster.Options{
 		Master: master, Backends: true, Conf: conf, Mesos: localmesos.Options{Resources: "cpus:4;mem:16384"},
-		TuneHost: func(c *host.Config) {
+		TuneHost: func(c *apphost.Config) {
 			timing := c.Tune
 			c.Tune = func(cfg *backend.Config) {
 				timing(cfg)

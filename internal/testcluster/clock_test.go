@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -66,7 +66,7 @@ func TestExclusionsLastWhateverTheClocksSay(t *testing.T) {
 		exclude(behind, ahead, 30*time.Minute)
 		h.scale("a", 2)
 		h.await("a", "offers of the excluded host to be held back", func(st api.AppStatus) bool {
-			return st.HeldBack[string(backend.ReasonExcluded)] > 0 || st.Live > 1
+			return st.HeldBack[string(framework.ReasonExcluded)] > 0 || st.Live > 1
 		})
 		if st := h.status("a"); st.Live != 1 || len(st.Exclusions) != 1 {
 			t.Errorf("application = %+v, want 1 live executor and 1 exclusion", st)

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/mesosproxy"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
@@ -38,7 +38,7 @@ type Options struct {
 	Conf map[string]string
 	// Backends enables hosting of applications in client mode. TuneHost changes its configuration.
 	Backends bool
-	TuneHost func(h *host.Config)
+	TuneHost func(h *apphost.Config)
 	// Tune changes the configuration of a node.
 	Tune func(d *dispatcher.Config, r *raftstore.Config)
 	// User returns the Unix user that a node starts as. Default: that of the test.
@@ -85,7 +85,7 @@ func New(t storetest.TB, opts Options) *Cluster {
 		c.startMesos()
 		master, network.Loopback = c.Mesos.Addr(), c.Loopback
 	}
-	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(c.Loopback, net.Dialer{}), MaxIdleConnsPerHost: 64}}
+	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: netutil.DialFunc(c.Loopback, net.Dialer{}), MaxIdleConnsPerHost: 64}}
 	t.Cleanup(c.HTTP.CloseIdleConnections)
 	if opts.BeforeNodesStart != nil {
 		opts.BeforeNodesStart(c)

@@ -3,9 +3,9 @@ package testcluster_test
 import (
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -55,7 +55,8 @@ func TestScalingTakesEffectWhereverTheLeaderCrashes(t *testing.T) {
 		h, before := scaled(t, 1)
 		n := int64(1)
 		for _, place := range []string{
-			backend.FailTotalsCommitted, backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted,
+			framework.FailTotalsCommitted, framework.FailIntentCommitted, framework.FailAccepted, framework.FailStatusReceived,
+			framework.FailStatusCommitted,
 		} {
 			t.Log(place)
 			n++
@@ -72,7 +73,7 @@ func TestTheNextLeaderSendsACommittedKillOfAnExecutor(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h, before := scaled(t, 3)
 		h.scale("a", 2)
-		h.crashes(backend.FailKillCommitted, func() {
+		h.crashes(framework.FailKillCommitted, func() {
 			h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{"1"}}, nil)
 		})
 		h.kept(before, h.running("a", 2), "0", "2")
@@ -82,7 +83,7 @@ func TestTheNextLeaderSendsACommittedKillOfAnExecutor(t *testing.T) {
 
 // Its last status is not lost, and it is replaced once.
 func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
-	for _, place := range []string{backend.FailStatusReceived, backend.FailStatusCommitted} {
+	for _, place := range []string{framework.FailStatusReceived, framework.FailStatusCommitted} {
 		subtest(t, place, func(t *testing.T) {
 			h, before := scaled(t, 2)
 			h.WaitAcknowledged() // nothing is under way
@@ -101,7 +102,7 @@ func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
 func TestTheNextLeaderFinishesStoppingAnApplication(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h, pids := scaled(t, 2)
-		h.crashes(backend.FailKillCommitted, func() { h.ok("DELETE", "/v1/apps/a", nil, nil) })
+		h.crashes(framework.FailKillCommitted, func() { h.ok("DELETE", "/v1/apps/a", nil, nil) })
 		h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Live == 0 })
 		h.gone(pids)
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -96,7 +96,7 @@ func TestALeaderThatMesosRefusesHandsOver(t *testing.T) {
 }
 
 func TestLeadershipDoesNotCircleIfMesosRefusesAllNodes(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, slip := range map[string]func(*node.Config){
 		"secret": settingProperty("spark.mesos.secret", "old"), "principal": settingProperty("spark.mesos.principal", "other"),
 		"three roles": settingRefusedRole,
@@ -206,7 +206,7 @@ func (r repointed) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func TestALeaderDoesNotDriftToAnotherMesosDuringAnOutage(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, lists := range map[string]int{"a repointed name": 0, "one mixed list": 1, "three mixed lists": 3} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {

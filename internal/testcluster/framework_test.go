@@ -3,9 +3,9 @@ package testcluster_test
 import (
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -42,13 +42,13 @@ func TestALeaderCrashWhileAnApplicationRegistersLeaksNoFramework(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		h.WaitReady()
-		fp := h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
+		fp := h.Arm("app-"+framework.FailSubscribed, testcluster.ActionCrash)
 		h.register(application("a"))
 		h.WaitTriggered(fp).Start()
 		h.scale("a", 1)
 		h.running("a", 1)
 		frameworks(t, h.Cluster)
-		fp = h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
+		fp = h.Arm("app-"+framework.FailSubscribed, testcluster.ActionCrash)
 		h.register(application("b"))
 		h.WaitTriggered(fp)
 		h.ok("DELETE", "/v1/apps/b", nil, nil)

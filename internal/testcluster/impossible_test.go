@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func (b *burst) job(pairs ...string) launch.Submission {
@@ -117,7 +117,7 @@ func TestTheApplicationOfADriverDecidesWhetherItIsStuck(t *testing.T) {
 }
 
 func TestTheListOfStuckDriversCoversALongQueue(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		b := newBurst(t, map[string]string{})
 		s := b.WaitReady().Inside().Service()

@@ -13,10 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -96,10 +96,10 @@ func (silentAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestASilentAgentDoesNotLookLikeADeadCluster(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
-			d.ReadFile = (&sandbox.Reader{Master: func() string { return "http://m" }, Client: &http.Client{Transport: silentAgent{}}}).Read
+			d.ReadFile = (&mesosapi.FileReader{Master: func() string { return "http://m" }, Client: &http.Client{Transport: silentAgent{}}}).Read
 		}})
 		id := h.submitWith("job", nil)
 		h.WaitDriverState(id, fsm.DriverRunning)

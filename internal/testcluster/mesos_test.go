@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
@@ -185,7 +186,7 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 				if d.State != tc.lost || len(d.Attempts) == 0 || d.Attempts[0].Last == nil {
 					return false
 				}
-				return fsm.TaskState(d.Attempts[0].Last.State) == fsm.TaskUnreachable
+				return fsm.TaskState(d.Attempts[0].Last.State) == fsmpb.TaskUnreachable
 			})
 			c.Must(c.Mesos.ReturnAgent(agent))
 			if tc.policy == "relaunch" {
@@ -194,7 +195,7 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 					return runs[0].Killed
 				})
 				d = c.WaitDriver(id, func(d *fsm.Driver) bool {
-					return len(d.Attempts) > 0 && d.Attempts[0].Last != nil && fsm.TaskState(d.Attempts[0].Last.State) == fsm.TaskKilled
+					return len(d.Attempts) > 0 && d.Attempts[0].Last != nil && fsm.TaskState(d.Attempts[0].Last.State) == fsmpb.TaskKilled
 				})
 				if why := query.AttemptFailure(d.Attempts[0]); !strings.HasPrefix(why, "Mesos lost agent ") {
 					t.Errorf("the first attempt ended because of %q", why)

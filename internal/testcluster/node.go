@@ -69,7 +69,7 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 
 // tuneHost connects the failpoints of hosted applications, whose names get the prefix "app-", and then applies
 // Options.TuneHost.
-func (n *Node) tuneHost(h *host.Config) {
+func (n *Node) tuneHost(h *apphost.Config) {
 	h.Tune = func(b *backend.Config) {
 		b.Failpoint = func(ctx context.Context, name string) error { return n.c.failpoints.reach(ctx, n, "app-"+name) }
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 
@@ -109,7 +109,7 @@ func (h *hosting) wantYieldedTo(owner string) {
 func (h *hosting) id() string { return h.Leader().Store().Status().Cluster }
 
 func TestARestoredCopyStaysAwayWhileProductionRestarts(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		production := newSite(t, nil)
 		owner, undisturbed := production.id(), production.keepsTasks()

@@ -17,8 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// Mesos accepts what Decide does with
-// offers: reserved resources first, GPUs, ports, attributes of each type, and
+// Mesos accepts what the planner does with offers: reserved resources first, GPUs, ports, attributes of each type, and
 // all offers of one agent together.
 func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -81,7 +82,7 @@ func TestAQueueStaysPrivateThroughAFailoverAndARestore(t *testing.T) {
 		c.Must(root.StopApp(c.Ctx(), stopped.ID, marker))
 		time.Sleep(time.Second)
 		assert.Contains(t, string(assert.Must(json.Marshal(assert.Must(ann.Journal(c.Ctx()))))),
-			fsm.JournalHostExcluded, fsm.JournalHostAdmitted, fsm.JournalAppStopped)
+			fsmpb.JournalHostExcluded, fsmpb.JournalHostAdmitted, fsmpb.JournalAppStopped)
 
 		// Neither the names nor the key of another user lead to her driver.
 		open := scheduled("@yearly")

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -152,7 +152,7 @@ func TestAQueueGetsNoUnixUserThatSeparatesNothing(t *testing.T) {
 }
 
 func TestAMisconfiguredNodeLaunchesNothingWhileAQueueHasAUnixUser(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	withTaskUser := func(name string) func(*node.Config) {
 		return func(cfg *node.Config) {
 			conf := cfg.Spark.Map()
@@ -192,7 +192,7 @@ func TestAMisconfiguredNodeLaunchesNothingWhileAQueueHasAUnixUser(t *testing.T) 
 				time.Sleep(10 * time.Second)
 				id := c.Submit(wrong, testcluster.Submission{Key: "d", Command: c.Journal.RunUntilEnd("d")})
 				c.scale("a", 1)
-				time.Sleep(slow.Sample(15*time.Second, time.Minute))
+				time.Sleep(testutil.Sample(15*time.Second, time.Minute))
 				assert.Equal(t, "tasks", len(c.Mesos.Tasks()), 0)
 				_, body, err := wrong.Get(c.Ctx(), "/v1/cluster", false)
 				c.Must(err)

@@ -6,15 +6,15 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // underQuota returns a cluster on a real Mesos with 16 cores, of which the nodes' role may use 4.
 func underQuota(t *testing.T, conf map[string]string) *burst {
 	m := realmesos.Require(t, realmesos.Options{Agents: 4, Resources: "cpus:4;mem:16384"})
 	const quota = `{"type":"UPDATE_QUOTA","update_quota":{"quota_configs":[{"role":"batch","limits":{"cpus":{"value":4}}}]}}`
-	if err := new(operator.Client).Call(t.Context(), m.URL()+"/api/v1", []byte(quota), new(any)); err != nil && !errors.Is(err, io.EOF) {
+	if err := new(mesosapi.Client).Call(t.Context(), m.URL()+"/api/v1", []byte(quota), new(any)); err != nil && !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
 	conf["spark.mesos.role"] = "batch"

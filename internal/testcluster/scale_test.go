@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -67,7 +67,7 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 // is complete after a crash, after a snapshot was sent to a node, and in the
 // lists.
 func TestALargeStateSurvivesCrashesAndSnapshots(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	t.Run("small", func(t *testing.T) { largeStateSurvives(t, scale.Drivers{Finished: 2_000, Queued: 600}, 60) })
 	t.Run("large", func(t *testing.T) { largeStateSurvives(t, scale.Drivers{Finished: 20_000, Queued: 4_000}, 400) })

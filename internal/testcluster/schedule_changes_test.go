@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
@@ -85,13 +85,13 @@ func TestAChangeOfTheRuleKeepsABacklogUnlessAskedToDropIt(t *testing.T) {
 		_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(true)})
 		c.Must(err)
 		s := scheduled("@every 1s")
-		s.Overlap = fsm.OverlapQueueAll
+		s.Overlap = schedule.OverlapQueueAll
 		_, err = cl.SetSchedule(c.Ctx(), "n", s, "")
 		c.Must(err)
 		time.Sleep(5 * time.Second)
 		before := assert.Must(cl.Schedule(c.Ctx(), "n"))
 
-		s.Overlap = fsm.OverlapForbid // 'schedule set' of 0.9.0 sends this by default
+		s.Overlap = schedule.OverlapForbid // 'schedule set' of 0.9.0 sends this by default
 		_, err = cl.DiffSchedule(c.Ctx(), "n", s)
 		assert.ErrorContains(t, err, "--drop-backlog")
 		_, err = cl.SetSchedule(c.Ctx(), "n", s, before.Revision)

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -23,7 +24,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 		cl, years := clientOf(t, c), make(chan string, 100)
 		var mended atomic.Bool
 		yearly := scheduled("0 0 1 1 *")
-		yearly.Overlap = fsm.OverlapForbid
+		yearly.Overlap = schedule.OverlapForbid
 		yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = c.Journal.Script(func(p *localmesos.Process, _ []string) int {
 			year := p.Getenv("HA_DISPATCHER_SCHEDULED_DATE")[:4]
 			years <- year

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -31,11 +32,12 @@ func clientOf(t *testing.T, c *testcluster.Cluster) *client.Client {
 }
 
 func scheduled(cron string) api.NewSchedule {
-	return api.NewSchedule{ScheduleTimes: api.ScheduleTimes{Cron: cron, Keep: 1000, Overlap: fsm.OverlapAllow}, Submission: api.CreateRequest{
-		EnvironmentVariables: map[string]string{}, SparkProperties: map[string]string{
-			"spark.app.name": "run", "spark.mesos.dispatcher.command": "true", "spark.driver.cores": "0.1", "spark.driver.memory": "32m", "spark.mesos.driver.memoryOverhead": "0",
-		},
-	}}
+	return api.NewSchedule{ScheduleTimes: api.ScheduleTimes{Cron: cron, Keep: 1000, Overlap: schedule.OverlapAllow},
+		Submission: api.CreateRequest{
+			EnvironmentVariables: map[string]string{}, SparkProperties: map[string]string{
+				"spark.app.name": "run", "spark.mesos.dispatcher.command": "true", "spark.driver.cores": "0.1", "spark.driver.memory": "32m", "spark.mesos.driver.memoryOverhead": "0",
+			},
+		}}
 }
 
 // times returns the times of all runs that a node knows.
@@ -191,7 +193,7 @@ func TestManySchedulesThatAreDueTogetherEachRunOnce(t *testing.T) {
 		leader := c.WaitReady()
 		cl := clientOf(t, c)
 		daily := scheduled("0 0 * * *")
-		daily.Overlap = fsm.OverlapForbid
+		daily.Overlap = schedule.OverlapForbid
 		for i := range schedules {
 			if _, err := cl.SetSchedule(c.Ctx(), fmt.Sprintf("s%02d", i), daily, ""); err != nil {
 				t.Fatal(err)

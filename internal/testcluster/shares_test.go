@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -185,7 +186,7 @@ func TestHealthAndTheJournalNameEveryFullQueue(t *testing.T) {
 		time.Sleep(time.Minute + 5*time.Second) // the journal repeats the entry every minute
 		var recorded string
 		for e := range c.WaitReady().Inside().State().View().Journal {
-			if e.What == fsm.JournalQueueFull {
+			if e.What == fsmpb.JournalQueueFull {
 				recorded = e.Message
 			}
 		}

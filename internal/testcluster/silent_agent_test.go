@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
@@ -44,7 +45,7 @@ func TestANamedRunWaitsForItsAgentThroughFailovers(t *testing.T) {
 
 		c.Mesos.LoseRegistry()
 		c.WaitReady().Crash()
-		c.WaitDriver(id, func(d *fsm.Driver) bool { return d.Current().Last.State == int32(fsm.TaskUnknown) })
+		c.WaitDriver(id, func(d *fsm.Driver) bool { return d.Current().Last.State == int32(fsmpb.TaskUnknown) })
 		assert.Equal(t, "the driver of a retry", c.tryPayroll(), id)
 
 		c.Journal.End("payroll", 0)

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -17,7 +17,7 @@ import (
 // Drivers that fit on one agent, but not into one ACCEPT, wait for its next offer without an
 // attempt, also if the leader dies between the two.
 func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	const size, perAccept = 110_000, mesossize.MaxBatch / 110_000
 	for rule, crash := range map[string]bool{"one leader": false, "leader dies": true} {

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -89,7 +89,7 @@ func TestAFailoverTakesOneAnswerOfASlowMaster(t *testing.T) {
 }
 
 func TestAnUnansweredHeirKillsNoUnknownTaskUntilItIsConfirmed(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		s.halt()
@@ -129,7 +129,7 @@ func TestAnOperatorEndsTheWaitForASlowMaster(t *testing.T) {
 }
 
 func TestProductionTakesItsFrameworkBackFromAnUnansweredCopy(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		undisturbed := s.keepsTasks()
@@ -144,7 +144,7 @@ func TestProductionTakesItsFrameworkBackFromAnUnansweredCopy(t *testing.T) {
 }
 
 func TestAReplacedClusterThatIsNotAnsweredSparesItsHeirsTasks(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		old := newSite(t, nil)
 		boot := old.halt()
@@ -180,7 +180,7 @@ func TestAnUnconfirmedClusterStillKillsAnEarlierAttemptOfItsOwn(t *testing.T) {
 }
 
 func TestProductionLosesNothingToACopyWhileTheMasterNeverAnswers(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := &site{hosting: newHosting(t, testcluster.Options{})}
 		s.WaitReady()
@@ -272,7 +272,7 @@ func TestALeaderSubscribesAlthoughItsQuestionBlocksTheMaster(t *testing.T) {
 }
 
 func TestOutputIsFollowedToItsEndAlthoughTheMasterIsSlow(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, delay := range []time.Duration{7 * time.Second, 50 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -296,7 +296,7 @@ func TestOutputIsFollowedToItsEndAlthoughTheMasterIsSlow(t *testing.T) {
 }
 
 func TestAgentsAreListedFromTheLogWhileTheMasterHangs(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		h.WaitReady()

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -115,8 +116,8 @@ func TestTeammatesStandInForEachOtherAndDoNoMore(t *testing.T) {
 				actions = append(actions, e.What)
 			}
 		}
-		assert.Contains(t, actions, fsm.JournalDriverKilled)
-		assert.Contains(t, actions, fsm.JournalScheduleResumed)
+		assert.Contains(t, actions, fsmpb.JournalDriverKilled)
+		assert.Contains(t, actions, fsmpb.JournalScheduleResumed)
 
 		c.changeETL(api.QuotaChange{StandIn: new(false)})
 		assert.ErrorContains(t, errorOf(mia.Kill(c.Ctx(), again, "")), "--stand-in")

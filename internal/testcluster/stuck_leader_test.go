@@ -62,7 +62,7 @@ func TestALeaderThatCannotStartAnApplicationGivesWay(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var armed atomic.Bool
 		var hosts atomic.Int32
-		h := newHosting(t, testcluster.Options{TuneHost: func(c *host.Config) {
+		h := newHosting(t, testcluster.Options{TuneHost: func(c *apphost.Config) {
 			isFirst := hosts.Add(1) == 1
 			c.Tune = func(*backend.Config) {
 				if isFirst && armed.Load() {

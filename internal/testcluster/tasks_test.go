@@ -19,8 +19,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 )
@@ -48,7 +50,7 @@ func (h *hosting) runEchoExecutor(p *localmesos.Process, _ []string) int {
 }
 
 // echoExecutors makes fine-grained applications use runEchoExecutor.
-func echoExecutors(c *host.Config) {
+func echoExecutors(c *apphost.Config) {
 	tune := c.Tune
 	c.Tune = func(b *backend.Config) {
 		tune(b)
@@ -100,7 +102,7 @@ func (d *taskDriver) connect(ctx context.Context, url string) {
 	d.mu.Lock()
 	// The last answer may have been lost although the session continues. Without a session, as the plug-in
 	// connects in that case, the leader reports what has become of each task.
-	var c api.TaskConnection
+	var c spark.TaskConnection
 	for id := range d.running {
 		c.Running = append(c.Running, id)
 	}
@@ -113,7 +115,7 @@ func (d *taskDriver) connect(ctx context.Context, url string) {
 	d.Logger().Info("driver: connected", "url", url, "status", res.Status, "running", c.Running)
 	// A heartbeat is an empty line. It is answered too, because jobs may have come back since the last answer.
 	for in := bufio.NewScanner(res.Body); res.StatusCode == http.StatusOK && in.Scan(); {
-		var m api.TaskMessage
+		var m spark.TaskMessage
 		if len(in.Bytes()) > 0 && json.Unmarshal(in.Bytes(), &m) != nil {
 			return
 		}
@@ -124,8 +126,8 @@ func (d *taskDriver) connect(ctx context.Context, url string) {
 }
 
 // answer sends an answer, and reports whether the leader has received it.
-func (d *taskDriver) answer(ctx context.Context, url string, answer api.TaskAnswer) bool {
-	var receipt api.TaskReceipt
+func (d *taskDriver) answer(ctx context.Context, url string, answer spark.TaskAnswer) bool {
+	var receipt spark.TaskReceipt
 	res, err := d.post(ctx, url+"/answer", answer)
 	if err == nil {
 		err = json.NewDecoder(res.Body).Decode(&receipt)
@@ -148,7 +150,7 @@ func (d *taskDriver) answer(ctx context.Context, url string, answer api.TaskAnsw
 	return true
 }
 
-func (d *taskDriver) handle(m *api.TaskMessage) (answer api.TaskAnswer) {
+func (d *taskDriver) handle(m *spark.TaskMessage) (answer spark.TaskAnswer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if m.Session != "" && m.Session != d.session {
@@ -165,7 +167,7 @@ func (d *taskDriver) handle(m *api.TaskMessage) (answer api.TaskAnswer) {
 			answer.Offers = m.Number
 			for range min(o.Cores, 4) {
 				if job := d.job(); job != "" {
-					answer.Tasks = append(answer.Tasks, api.Task{ID: d.next, Name: job, Agent: o.Agent, CPUs: 1, Data: []byte(job)})
+					answer.Tasks = append(answer.Tasks, spark.Task{ID: d.next, Name: job, Agent: o.Agent, CPUs: 1, Data: []byte(job)})
 					d.running[d.next] = job
 					d.next++
 				}
@@ -259,7 +261,8 @@ func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 		}
 		h.Until("an executor on each agent", func() bool { return len(executors()) == len(h.Mesos.Agents()) })
 		first := executors()
-		for _, place := range []string{backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted} {
+		for _, place := range []string{framework.FailIntentCommitted, framework.FailAccepted, framework.FailStatusReceived,
+			framework.FailStatusCommitted} {
 			t.Log(place)
 			before := finished()
 			h.Until("more jobs", func() bool { return finished() > before+20 })
@@ -268,7 +271,7 @@ func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 		if last := executors(); !slices.EqualFunc(first, last, func(a, b localmesos.ExecutorView) bool { return a.PID == b.PID }) {
 			t.Errorf("the executors are %+v, were %+v", last, first)
 		}
-		h.crashes(backend.FailKillCommitted, func() {
+		h.crashes(framework.FailKillCommitted, func() {
 			h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{first[0].AgentID}}, nil)
 		}).Start()
 		h.Until("another executor in place of the killed one", func() bool {

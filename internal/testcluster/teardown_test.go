@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -102,7 +102,7 @@ type connectFunc = func(gate func(context.Context) error) (backend.Mesos, error)
 func intercepting(
 	intercept func(app string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error),
 ) testcluster.Options {
-	return testcluster.Options{Mesos: localmesos.Options{Agents: 1}, TuneHost: func(c *host.Config) {
+	return testcluster.Options{Mesos: localmesos.Options{Agents: 1}, TuneHost: func(c *apphost.Config) {
 		inner := c.NewMesos
 		c.NewMesos = func(f scheduler.Framework, as *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
 			return intercept(f.Name, gate, func(gate func(context.Context) error) (backend.Mesos, error) { return inner(f, as, gate) })
@@ -144,7 +144,7 @@ func TestARepeatedTeardownSparesAnApplicationThatRegistersMeanwhile(t *testing.T
 }
 
 func TestATeardownThatKeepsFailingDelaysNoOther(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		var revoked atomic.Bool
 		h := newHosting(t, intercepting(func(app string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error) {
@@ -165,7 +165,7 @@ func TestATeardownThatKeepsFailingDelaysNoOther(t *testing.T) {
 }
 
 func TestARepeatedTeardownWaitsLongerForASlowMaster(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		var slow atomic.Bool
 		h := newHosting(t, intercepting(func(_ string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error) {

@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -85,7 +85,7 @@ func submitFailure(c *testcluster.Cluster, key string) string {
 	return c.Submit(c.WaitReady(), testcluster.Submission{Key: key, Command: c.Journal.RunFor(key, 0, 1)})
 }
 
-func commitAsLeader(c *testcluster.Cluster, n fsm.Number, body proto.Message) {
+func commitAsLeader(c *testcluster.Cluster, n fsmpb.Number, body proto.Message) {
 	store := c.WaitReady().Inside().Store()
 	w := framework.Writer{Log: store, Term: store.Status().Term, Clock: time.Now}
 	c.Must(w.Do(c.Ctx(), n, body))
@@ -167,7 +167,7 @@ func TestASteadyStreamOfFailuresMakesOneMessageAMinute(t *testing.T) {
 }
 
 func TestStuckJobsAreReportedOnceAcrossAFailover(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		c := h.Cluster
@@ -246,7 +246,7 @@ func TestAnApplicationThatIsPausedOrHasFailedIsNotStuck(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		removed, _ := c.WaitReady().State().App("removed")
-		commitAsLeader(c, fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+		commitAsLeader(c, fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 			AppId: removed.ID, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, FrameworkId: removed.Framework.ID},
 		})
 		time.Sleep(7 * time.Minute)
@@ -283,7 +283,8 @@ func TestANewURLIsTriedAtOnceAndGetsNothingOfAQueueThatHasBecomePrivate(t *testi
 		r.await(1)
 		open := inQueue("default")
 		time.Sleep(3 * time.Minute) // the pause is then two minutes long
-		commitAsLeader(c, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: []string{"ann"}, Private: true}})
+		commitAsLeader(c, fsmpb.NumberSetQuota,
+			&fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: []string{"ann"}, Private: true}})
 		refused := len(r.summary())
 		r.down.Store(false)
 		assert.Must(cl.SetWebhook(c.Ctx(), fsm.AnyQueue, r.webhook))

@@ -38,7 +38,10 @@ func findAxe() (string, error) {
 
 const runAxe = `;axe.run().then(({ violations }) => {
 	const found = violations.map((v) => v.id + ": " + v.nodes.map((n) => n.html.slice(0, 200)).slice(0, 3).join(" "));
-	if (document.documentElement.scrollWidth > innerWidth) found.push("the page scrolls sideways at " + innerWidth);
+	if (document.documentElement.scrollWidth > innerWidth) {
+		const beyond = [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > innerWidth);
+		found.push("the page scrolls sideways at " + innerWidth + ": " + beyond.slice(0, 3).map((e) => e.outerHTML.slice(0, 200)).join(" "));
+	}
 	for (const { textContent, clientWidth } of document.querySelectorAll("td.detail:not(:empty)")) {
 		if (clientWidth < 120) found.push(clientWidth + " pixels at " + innerWidth + " for: " + textContent);
 	}
@@ -76,7 +79,6 @@ func TestPagesAreAccessibleInARealBrowser(t *testing.T) {
 	b.members.Certificates = []api.Certificate{{Node: "n2", Expires: time.UnixMilli(b.nowMs).Add(time.Hour), Warning: "/etc/ha-dispatcher/n2.pem expires"}}
 	cfg := testConfig()
 	cfg.Applications, cfg.Agents, cfg.Actions = someApps(), b.agents(120, nil), true
-	cfg.AppAndQueueActions = true
 	pages := b.pages(cfg)
 	for _, target := range []string{
 		"/", "/timeline", "/drivers", "/driver?id=" + ids[fsm.DriverRetrying], "/schedules",

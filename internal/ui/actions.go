@@ -78,7 +78,7 @@ func (pr *pageRequest) stopAction(a *api.AppStatus) *action {
 	stored, found := pr.view.App(a.ID)
 	standsIn := found && pr.actor().StandsIn(pr.view, stored.Owner.GetQueue(), stored.Owner.GetUser())
 	allowed := pr.mayOperate() || standsIn || (found && pr.actor().MayChangeApp(stored))
-	if !pr.cfg.AppAndQueueActions || !allowed || a.State == api.AppStopping || a.State == api.AppStopped {
+	if !allowed || a.State == api.AppStopping || a.State == api.AppStopped {
 		return nil
 	}
 	return &action{
@@ -89,7 +89,7 @@ func (pr *pageRequest) stopAction(a *api.AppStatus) *action {
 
 // queueAction returns the action that pauses or resumes a queue, or nil if the visitor may not do that.
 func (pr *pageRequest) queueAction(queue string, paused bool) *action {
-	if !pr.cfg.AppAndQueueActions || !pr.mayOperate() {
+	if !pr.mayOperate() {
 		return nil
 	}
 	body, _ := json.Marshal(api.QuotaChange{Queue: queue, Paused: new(!paused)}) // strings never fail

@@ -177,7 +177,7 @@ func TestAWholeGroupIsSelectedInARealBrowser(t *testing.T) {
 	var ids []string
 	for range failures {
 		id := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "etl", Cores: 1})
-		b.report(b.launch(id), fsm.TaskFailed, "the database is down", -1)
+		b.report(b.launch(id), fsmpb.TaskFailed, "the database is down", -1)
 		ids = append(ids, id)
 	}
 	for _, id := range []string{ids[0], ids[failures-1]} { // one with a row, and one without
@@ -229,7 +229,6 @@ func TestApplicationsAreStoppedAndQueuesPausedInARealBrowser(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
 	b.sharing()
 	cfg.Actions, cfg.Applications = true, someApps()
-	cfg.AppAndQueueActions = true
 	for _, tc := range []struct{ page, clicks, want string }{
 		{"/app?id=served", `"[data-question]"`, "DELETE /v1/apps/served "},
 		{"/apps", `"[value=starving]", ".chosen button:not([hidden])"`, "DELETE /v1/apps/starving "},
@@ -253,7 +252,7 @@ func TestApplicationsAreStoppedAndQueuesPausedInARealBrowser(t *testing.T) {
 func TestActionsAreNotOfferedTwice(t *testing.T) {
 	b := newBackend(t)
 	cfg := testConfig()
-	cfg.Actions, cfg.AppAndQueueActions = true, true
+	cfg.Actions = true
 	pr := &pageRequest{Pages: b.pages(cfg), req: httptest.NewRequest(http.MethodGet, "/", nil), view: b.state.View()}
 	unlisted := pr.unlistedActions([]*fsm.Driver{
 		{ID: "failed", State: fsm.DriverFailed}, {ID: "repeated", State: fsm.DriverFailed, ResubmittedAs: "next"},

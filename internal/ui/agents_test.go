@@ -11,10 +11,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/agents"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // agents returns the list of n agents. Drivers run on the first, and each of the next ones has a trouble
@@ -22,29 +21,32 @@ import (
 func (b *backend) agents(n int, err error) query.ListAgents {
 	b.t.Helper()
 	at := time.UnixMilli(testStart)
-	room := func(cpus, mem float64) []operator.Resource {
-		return []operator.Resource{{Name: "cpus", Role: "*", Total: 16, Used: cpus}, {Name: "disk", Role: "*", Total: 1e6}, {Name: "mem", Role: "*", Total: 64 << 10, Used: mem}}
+	room := func(cpus, mem float64) []mesosapi.Resource {
+		return []mesosapi.Resource{{Name: "cpus", Role: "*", Total: 16, Used: cpus}, {Name: "disk", Role: "*", Total: 1e6},
+			{Name: "mem", Role: "*", Total: 64 << 10, Used: mem}}
 	}
-	var all []operator.Agent
+	var all []mesosapi.Agent
 	for i := range n {
-		all = append(all, operator.Agent{
-			ID: fmt.Sprintf("11111111-2222-3333-4444-555555555555-S%d", i), Host: fmt.Sprintf("agent-%d.example", i), State: operator.Active, Since: at,
+		all = append(all, mesosapi.Agent{
+			ID: fmt.Sprintf("11111111-2222-3333-4444-555555555555-S%d", i), Host: fmt.Sprintf("agent-%d.example", i),
+			State: mesosapi.Active, Since: at,
 			Attributes: map[string]any{"rack": string(rune('a' + i%3)), "os": "debian-12"}, Resources: room(12, 20000),
 		})
 	}
 	if n > 5 {
-		all[1].State = operator.Draining
-		all[2].Maintenance = operator.Window{Begin: at.Add(time.Hour), End: at.Add(2 * time.Hour)}
-		all[3].Resources = append(all[3].Resources, operator.Resource{Name: "cpus", Role: "etl", Total: 8}, operator.Resource{Name: "gpus", Role: "*", Total: 2, Used: 1})
-		all[5] = operator.Agent{ID: all[5].ID, State: operator.Unreachable, Since: at}
+		all[1].State = mesosapi.Draining
+		all[2].Maintenance = mesosapi.Window{Begin: at.Add(time.Hour), End: at.Add(2 * time.Hour)}
+		all[3].Resources = append(all[3].Resources, mesosapi.Resource{Name: "cpus", Role: "etl", Total: 8},
+			mesosapi.Resource{Name: "gpus", Role: "*", Total: 2, Used: 1})
+		all[5] = mesosapi.Agent{ID: all[5].ID, State: mesosapi.Unreachable, Since: at}
 	}
 	apps := func(*fsm.View) api.AppList {
 		return api.AppList{Applications: []api.AppStatus{{ID: "notebook", State: api.AppRunning, Exclusions: []api.AppExclusion{
 			{Host: "agent-4.example", Reason: "2 executors failed there"}, {Host: "*", Reason: api.DriverAway},
 		}}}}
 	}
-	list := agents.New(agents.Config{
-		Fetch: func(context.Context) ([]operator.Agent, error) { return all, err },
+	list := query.NewAgentList(query.AgentListConfig{
+		Fetch: func(context.Context) ([]mesosapi.Agent, error) { return all, err },
 		View:  b.state.View, Apps: apps, Clock: func() time.Time { return time.UnixMilli(b.nowMs) },
 	})
 	b.t.Cleanup(list.Stop)

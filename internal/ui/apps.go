@@ -11,15 +11,15 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // This file builds the list of applications in client mode, and the page of one application with its executors. Neither
 // has a pager: all rows are sorted, and the first maxAppRows are shown.
 
-// Applications provides the applications in client mode that the nodes host. *host.Host implements it. The pages
+// Applications provides the applications in client mode that the nodes host. *apphost.Host implements it. The pages
 // leave out those of private queues themselves, even if an implementation ignores its view.
 type Applications interface {
 	// App returns the status of one application.
@@ -234,7 +234,7 @@ func (pr *pageRequest) executorOutput(a *api.AppStatus, e *api.AppExecutor) outp
 		if a.FineGrained {
 			executor = e.AgentID // the application's tasks share one Mesos executor per agent, which has the agent's ID
 		}
-		out.Sandbox = sandbox.File{FrameworkID: a.ApplicationID, AgentID: e.AgentID, TaskID: executor}.Page(pr.cfg.ProxyBaseURL)
+		out.Sandbox = mesosapi.TaskFile{FrameworkID: a.ApplicationID, AgentID: e.AgentID, TaskID: executor}.Page(pr.cfg.ProxyBaseURL)
 	}
 	return out
 }

@@ -89,7 +89,7 @@ func TestADriverAndItsApplicationsLinkToEachOther(t *testing.T) {
 	b := newBackend(t)
 	id := b.full()[fsm.DriverRunning]
 	for name, framework := range map[string]string{"first": id, "second": id + "-0001", "other": id + "1"} {
-		b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		b.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App: &fsmpb.RegisterApp{AppId: name, Name: name, FrameworkId: testFramework + "-" + framework}, FailoverTimeoutMs: 1000,
 		})
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
@@ -290,9 +291,9 @@ func TestOutputIsLiveInARealBrowser(t *testing.T) {
 			finish := sync.OnceFunc(func() { close(read) })
 			launch := sync.OnceFunc(func() { b.launch(id) })
 			retry := sync.OnceFunc(func() {
-				b.report(fsm.TaskID(id, 0), fsm.TaskFailed, "", 0)
+				b.report(fsm.TaskID(id, 0), fsmpb.TaskFailed, "", 0)
 				b.nowMs += 10_000
-				b.report(b.launch(id), fsm.TaskFinished, "", -1)
+				b.report(b.launch(id), fsmpb.TaskFinished, "", -1)
 			})
 			output := func(w http.ResponseWriter, r *http.Request) {
 				attempt := r.URL.Query().Get("attempt")

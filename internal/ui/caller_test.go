@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -34,10 +35,10 @@ func TestVisitorsGetOnlyTheButtonsThatTheyMayUse(t *testing.T) {
 	b.user = "ann"
 	anns := b.full()
 	b.schedules()
-	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+	b.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{AppId: "mine", Name: "notebook", FrameworkId: "fw"}, FailoverTimeoutMs: 1000, RegisteredBy: "ann",
 	})
-	cfg.Actions, cfg.AppAndQueueActions = true, true
+	cfg.Actions = true
 	cfg.Applications = hosted{apps: []api.AppStatus{{ID: "mine", State: api.AppRunning}, {ID: "over", State: api.AppStopped}}}
 	p := b.pages(cfg)
 	offers := []struct{ name, target, text string }{
@@ -76,10 +77,7 @@ func TestVisitorsGetOnlyTheButtonsThatTheyMayUse(t *testing.T) {
 			t.Errorf("%+v: got %q, want %q", caller, got, want)
 		}
 	}
-	cfg.AppAndQueueActions = false
-	assert.NotContains(t, getOK(t, b.pages(cfg), "/apps"), `data-method="DELETE"`)
-	assert.NotContains(t, getOK(t, b.pages(cfg), "/queues"), "v1/quotas")
-	cfg.Actions, cfg.AppAndQueueActions = false, true
+	cfg.Actions = false
 	for _, o := range offers {
 		assert.NotContains(t, getOK(t, b.pages(cfg), o.target), o.text)
 	}
@@ -87,7 +85,7 @@ func TestVisitorsGetOnlyTheButtonsThatTheyMayUse(t *testing.T) {
 
 func TestOnlyItsOwnerFindsAnApplicationByASecretInItsName(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
-	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+	b.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{AppId: "mine", Name: "hunter2"}, FailoverTimeoutMs: 1000, RegisteredBy: "ann",
 	})
 	cfg.Applications = hosted{apps: []api.AppStatus{{ID: "mine", Name: "redacted", State: api.AppRunning}}}
@@ -117,9 +115,10 @@ func TestOnlyTheOwnerAndOperatorsSeeTheValuesOfVariables(t *testing.T) {
 	desc.Environment = []launch.KV{{Key: "OPENAI_KEY", Value: "value-1"}}
 	desc.Properties = append(desc.Properties, launch.KV{Key: "spark.executorEnv.A", Value: "value-2"})
 	driver := &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Spec: assert.Must(dispatcher.EncodeSpec(desc))}
-	b.apply(fsm.NumberSubmitDriver, driver)
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: "s", Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{User: "ann", Cores: 1, Spec: driver.Spec},
+	b.apply(fsmpb.NumberSubmitDriver, driver)
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "s", Cron: "@daily", Overlap: schedule.OverlapForbid, Keep: 1,
+		Driver: &fsmpb.SubmitDriver{User: "ann", Cores: 1, Spec: driver.Spec},
 	}})
 	p := b.pages(testConfig())
 	for caller, sees := range map[query.Caller]bool{

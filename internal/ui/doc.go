@@ -12,6 +12,7 @@
 //	/apps         applications in client mode
 //	/app?id=      one application with its executors, their output, and why it gets no more of them
 //	/queues       what queues and users hold against their limits, and what is waiting
+//	/usage        what queues and users have used, by day
 //	/agents       Mesos agents, with what is free and what runs there
 //	/cluster      nodes, leader, framework, policy
 //	/static/      style sheet, icon, scripts

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
@@ -270,7 +271,7 @@ func (pr *pageRequest) attemptRow(a *fsm.Attempt) attemptRow {
 	switch {
 	case a.Dropped && a.StartedMs == 0 && !taskfault.LaunchFailed(a.Last, false /* started */):
 		row.Why = "Mesos did not start it."
-	case a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) != fsm.TaskFinished:
+	case a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) != fsmpb.TaskFinished:
 		row.Why = query.AttemptFailure(a)
 	}
 	return row

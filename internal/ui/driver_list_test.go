@@ -186,7 +186,7 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	}
 
 	for i := range maxGroups + 5 { // more causes than fit on a page
-		b.report(b.launch(b.submit(description("x"))), fsm.TaskFailed, strings.Repeat("x", i+1), 0)
+		b.report(b.launch(b.submit(description("x"))), fsmpb.TaskFailed, strings.Repeat("x", i+1), 0)
 	}
 	page = getOK(t, p, "/drivers?state=FAILED")
 	if first, next := idsOn(page), idsOn(getOK(t, p, follow(page, "next"))); len(first) != maxGroups || len(next) != 5 {
@@ -236,7 +236,7 @@ func TestALongListOfAttemptsIsTruncated(t *testing.T) {
 	d.Supervise = true
 	id := b.submit(d)
 	for range 2 * defaultAttempts {
-		b.report(b.launch(id), fsm.TaskFailed, "again", 0)
+		b.report(b.launch(id), fsmpb.TaskFailed, "again", 0)
 	}
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/driver?id="+id)
@@ -272,10 +272,10 @@ func TestResubmittedDriversDoNotCountAsFailing(t *testing.T) {
 	b.full()
 	count := regexp.MustCompile(`<b>\d+</b> failing`)
 	id := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "stays", Cores: 1})
-	b.report(b.launch(id), fsm.TaskFailed, "the database is down", -1)
+	b.report(b.launch(id), fsmpb.TaskFailed, "the database is down", -1)
 	before := count.FindString(getOK(t, b.pages(testConfig()), "/"))
 	id = b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "etl", Cores: 1})
-	b.report(b.launch(id), fsm.TaskFailed, "the database is down", -1)
+	b.report(b.launch(id), fsmpb.TaskFailed, "the database is down", -1)
 	b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "again", Cores: 1, Repeats: id})
 	page := getOK(t, b.pages(testConfig()), "/")
 	if after := count.FindString(page); after != before || after == "" {

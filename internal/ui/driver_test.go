@@ -17,7 +17,7 @@ import (
 
 func TestADriversPageShowsWhatItNeedsAndItsRetryLimit(t *testing.T) {
 	b := newBackend(t)
-	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 9, RetryWaitMaxS: 60, DedupWindow: 10, MaxRetries: 77})
+	b.apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 9, RetryWaitMaxS: 60, DedupWindow: 10, MaxRetries: 77})
 	b.waiting = &api.Placement{Reason: "no offers"}
 	d := description("train")
 	d.GPUs, d.Supervise = 2, true
@@ -53,19 +53,19 @@ func TestADriversPageHidesALinkWithASecret(t *testing.T) {
 	d.Properties = append(d.Properties, launch.KV{Key: sparkconf.DriverWebUIURL.Name, Value: "http://h/hunter2"})
 	slices.SortFunc(d.Properties, func(a, b launch.KV) int { return strings.Compare(a.Key, b.Key) })
 	id := b.submit(d)
-	b.report(b.launch(id), fsm.TaskRunning, "", -1)
+	b.report(b.launch(id), fsmpb.TaskRunning, "", -1)
 	assert.NotContains(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "hunter2")
 }
 
 func TestADriversPageNamesALostFileWhileThatMatters(t *testing.T) {
 	b := newBackend(t)
 	hash := strings.Repeat("a", 64)
-	b.apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: hash}})
+	b.apply(fsmpb.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: hash}})
 	id := b.submitRaw(&fsmpb.SubmitDriver{Files: []string{hash}})
 	f, _ := b.state.View().AnyFile(hash)
-	b.apply(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: hash, UsedMs: f.UsedMs, Lost: true}}})
+	b.apply(fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: hash, UsedMs: f.UsedMs, Lost: true}}})
 	p := b.pages(testConfig())
 	assert.Contains(t, getOK(t, p, "/driver?id="+id), "no node has its uploaded file")
-	b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+	b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 	assert.NotContains(t, getOK(t, p, "/driver?id="+id), "no node has its uploaded file")
 }

@@ -15,8 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/ui"
 )
 
-// oneNode is a node with an empty state. A real node passes its
-// *dispatcher.Leader to ui.New.
+// oneNode is a node with an empty state. Package node has the real one.
 type oneNode struct{ state *fsm.State }
 
 func (n oneNode) View(context.Context, dispatcher.Consistency) (*fsm.View, error) {

@@ -26,10 +26,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 const (
 	testFramework = "11111111-2222-3333-4444-555555555555-0000"
@@ -67,12 +67,13 @@ func newBackend(t testing.TB) *backend {
 			{ID: "n3", Raft: "10.0.0.3:7079", REST: "http://10.0.0.3:7077", WebUI: "http://10.0.0.3:8081", Version: "1.0.0", Voter: true, Healthy: true, LastContact: time.UnixMilli(testStart)},
 		}},
 	}
-	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: testFramework, Master: "http://10.0.0.9:5050"})
-	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1_000_000, RetainedDrivers: 1_000_000, RetryWaitMaxS: 60, DedupWindow: 10})
+	b.apply(fsmpb.NumberFrameworkEvent,
+		&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: testFramework, Master: "http://10.0.0.9:5050"})
+	b.apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1_000_000, RetainedDrivers: 1_000_000, RetryWaitMaxS: 60, DedupWindow: 10})
 	return b
 }
 
-func (b *backend) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
+func (b *backend) apply(n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	b.t.Helper()
 	b.index++
 	b.nowMs += 1000
@@ -82,7 +83,7 @@ func (b *backend) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	r, err := fsm.DecodeResult(b.state.Apply(b.index, fsm.StampClock(entry, b.nowMs, fsm.CommandVersion)))
+	r, err := fsmpb.DecodeResult(b.state.Apply(b.index, fsm.StampClock(entry, b.nowMs, fsm.CommandVersion)))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -165,7 +166,7 @@ func (b *backend) submit(d *launch.Description) string {
 
 func (b *backend) submitRaw(c *fsmpb.SubmitDriver) string {
 	b.t.Helper()
-	return b.apply(fsm.NumberSubmitDriver, c).DriverId
+	return b.apply(fsmpb.NumberSubmitDriver, c).DriverId
 }
 
 // launch starts the next attempt of a driver and returns its task id.
@@ -173,7 +174,7 @@ func (b *backend) launch(id string) string {
 	b.t.Helper()
 	d, _ := b.state.Driver(id)
 	task := fsm.TaskID(id, d.NextAttempt)
-	b.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	b.apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, Attempt: d.NextAttempt, TaskId: task, AgentId: testAgent, AgentHost: "agent-0.example",
 		FrameworkId: b.state.Framework().ID + "-" + task,
 	}}})
@@ -189,7 +190,7 @@ func (b *backend) report(task string, state fsm.TaskState, message string, reaso
 	if reason >= 0 {
 		st.Reason, st.HasReason = reason, true
 	}
-	b.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
+	b.apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
 }
 
 // full creates a driver in every state, and maps the states to their ids.
@@ -205,32 +206,32 @@ func (b *backend) full() map[fsm.DriverState]string {
 	}
 	run := func(state fsm.DriverState, name string, end fsm.TaskState, message string, reason int32) {
 		id, task := start(name, false)
-		b.report(task, fsm.TaskRunning, "", -1)
+		b.report(task, fsmpb.TaskRunning, "", -1)
 		b.report(task, end, message, reason)
 		ids[state] = id
 	}
-	run(fsm.DriverFinished, "finished", fsm.TaskFinished, "Command exited with status 0", -1)
-	run(fsm.DriverFailed, "failed", fsm.TaskFailed, "Command exited with status 1", 0)
-	run(fsm.DriverLost, "lost", fsm.TaskGone, "Agent is gone", 11)
-	run(fsm.DriverError, "in error", fsm.TaskError, "Task uses more resources than the offer has", 14)
+	run(fsm.DriverFinished, "finished", fsmpb.TaskFinished, "Command exited with status 0", -1)
+	run(fsm.DriverFailed, "failed", fsmpb.TaskFailed, "Command exited with status 1", 0)
+	run(fsm.DriverLost, "lost", fsmpb.TaskGone, "Agent is gone", 11)
+	run(fsm.DriverError, "in error", fsmpb.TaskError, "Task uses more resources than the offer has", 14)
 	ids[fsm.DriverLaunching], _ = start("launching", false)
 	var task string
 	ids[fsm.DriverRunning], task = start("running", false)
-	b.report(task, fsm.TaskRunning, "", -1)
+	b.report(task, fsmpb.TaskRunning, "", -1)
 	ids[fsm.DriverKilling], task = start("killing", false)
-	b.report(task, fsm.TaskRunning, "", -1)
-	b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[fsm.DriverKilling], Reason: "killed on request of alice"})
+	b.report(task, fsmpb.TaskRunning, "", -1)
+	b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[fsm.DriverKilling], Reason: "killed on request of alice"})
 	ids[fsm.DriverRetrying], task = start("retrying", true)
 	for attempt := range 3 {
 		if attempt > 0 {
 			b.nowMs += 10_000
 			task = b.launch(ids[fsm.DriverRetrying])
 		}
-		b.report(task, fsm.TaskRunning, "", -1)
-		b.report(task, fsm.TaskFailed, "Command exited with status 1", 0)
+		b.report(task, fsmpb.TaskRunning, "", -1)
+		b.report(task, fsmpb.TaskFailed, "Command exited with status 1", 0)
 	}
 	ids[fsm.DriverKilled] = b.submit(description("killed"))
-	b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[fsm.DriverKilled], Reason: "killed on request of bob"})
+	b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[fsm.DriverKilled], Reason: "killed on request of bob"})
 	ids[fsm.DriverQueued] = b.submit(description("queued"))
 	for state, id := range ids {
 		if d, _ := b.state.Driver(id); d.State != state {
@@ -298,7 +299,7 @@ func (b *backend) many(n int) {
 	for i := range n {
 		id := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: testPrefix, Name: fmt.Sprintf("job %d", i), MainClass: "org.example.Many", Cores: 1, MemMib: 512})
 		if i%5 != 0 {
-			b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "killed on request"})
+			b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: "killed on request"})
 		}
 	}
 }
@@ -329,23 +330,24 @@ func (b *backend) incident() (failing, stuck string) {
 		}
 		switch i % 3 {
 		case 0:
-			b.report(task, fsm.TaskFailed, "Command exited with status 1", 0)
-			b.apply(fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &fsm.Failure{Reason: why, Stderr: why}})
+			b.report(task, fsmpb.TaskFailed, "Command exited with status 1", 0)
+			b.apply(fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &fsm.Failure{Reason: why, Stderr: why}})
 			failing = id
 		case 1:
-			b.report(task, fsm.TaskRunning, "", -1)
+			b.report(task, fsmpb.TaskRunning, "", -1)
 		default:
-			b.report(task, fsm.TaskRunning, "", -1)
-			b.report(task, fsm.TaskFinished, "", -1)
+			b.report(task, fsmpb.TaskRunning, "", -1)
+			b.report(task, fsmpb.TaskFinished, "", -1)
 		}
 	}
 	for _, e := range []*fsm.ClusterEvent{
-		{What: fsm.JournalLeadershipHandedOver, Message: "n2 cannot reach Mesos"},
-		{What: fsm.JournalLeaderElected, Node: "n1", Message: "term 7, after n2"},
-		{What: fsm.JournalNodeUnhealthy, Node: "n3", Message: "it cannot write its log: write /var/lib/ha-dispatcher/log/00000042.wal: no space left on device"},
-		{What: fsm.JournalSnapshotSaved, User: "backup"},
+		{What: fsmpb.JournalLeadershipHandedOver, Message: "n2 cannot reach Mesos"},
+		{What: fsmpb.JournalLeaderElected, Node: "n1", Message: "term 7, after n2"},
+		{What: fsmpb.JournalNodeUnhealthy, Node: "n3",
+			Message: "it cannot write its log: write /var/lib/ha-dispatcher/log/00000042.wal: no space left on device"},
+		{What: fsmpb.JournalSnapshotSaved, User: "backup"},
 	} {
-		b.apply(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e})
+		b.apply(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: e})
 	}
 	b.nowMs += 6 * time.Minute.Milliseconds()
 	return failing, stuck

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -59,12 +60,12 @@ func busyPages(t *testing.T) (http.Handler, []string) {
 	ids := b.full()
 	b.schedules()
 	b.sharing()
-	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fsm.AnyUser, TotalMemMib: 5000}})
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: "late", Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, CatchUpMs: 86_400_000, JitterMs: 90_000,
+	b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fsm.AnyUser, TotalMemMib: 5000}})
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "late", Cron: "@daily", Overlap: schedule.OverlapForbid, Keep: 1, CatchUpMs: 86_400_000, JitterMs: 90_000,
 		Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1408, TimeLimits: &fsm.TimeLimits{RunMs: 7_200_000}},
 	}})
-	b.apply(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalNodeUnhealthy, Message: "for 24h0m0s"}})
+	b.apply(fsmpb.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalNodeUnhealthy, Message: "for 24h0m0s"}})
 	b.waiting = &api.Placement{Reason: "largest free: 4 cpus, 28544 MiB"}
 	cfg.Actions = true
 	cfg.Applications, cfg.Agents = someApps(), b.agents(6, nil)
@@ -115,12 +116,12 @@ func TestTheTimeLimitOfAFailedRunIsFormatted(t *testing.T) {
 	b := newBackend(t)
 	run := func(name string) string {
 		b.daily(name, &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1, TimeLimits: &fsm.TimeLimits{QueueMs: 3_600_000}})
-		return b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{1000}}).DriverId
+		return b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{1000}}).DriverId
 	}
 	late := run("late")
 	b.nowMs += 3_600_000
-	b.apply(fsm.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{late}})
-	b.report(b.launch(run("broken")), fsm.TaskFailed, "gave up, code 1h0m0s", 0)
+	b.apply(fsmpb.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{late}})
+	b.report(b.launch(run("broken")), fsmpb.TaskFailed, "gave up, code 1h0m0s", 0)
 	p := b.pages(testConfig())
 	for _, target := range []string{"/", "/schedules", "/schedule?id=late"} {
 		assert.Contains(t, getOK(t, p, target), "failed: it has waited for its maximum time of 1 h<")

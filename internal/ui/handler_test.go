@@ -112,7 +112,8 @@ func TestEveryDriverShowsItsExactStateAndReason(t *testing.T) {
 func TestStderrExplainsAFailure(t *testing.T) {
 	b := newBackend(t)
 	id := b.full()[fsm.DriverFailed]
-	b.apply(fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: id, Failure: &fsm.Failure{Reason: "java.lang.Error: <b>", Stderr: "java.lang.Error: <b>\n\tat Main"}})
+	b.apply(fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: id,
+		Failure: &fsm.Failure{Reason: "java.lang.Error: <b>", Stderr: "java.lang.Error: <b>\n\tat Main"}})
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/driver/"+id)
 	assert.Contains(t, page, "Command exited with status 1: java.lang.Error: &lt;b&gt;", "java.lang.Error: &lt;b&gt;\n\tat Main</pre>")
@@ -145,7 +146,7 @@ func TestADriverThatRanLinksToItsOutput(t *testing.T) {
 func TestLastFailedStatusIsThatOfTheAttemptThatFailed(t *testing.T) {
 	b := newBackend(t)
 	id := b.full()[fsm.DriverRetrying]
-	b.report(b.launch(id), fsm.TaskRunning, "", -1)
+	b.report(b.launch(id), fsmpb.TaskRunning, "", -1)
 	page := getOK(t, b.pages(testConfig()), "/driver?id="+id)
 	assert.Contains(t, between(t, page, "Last failed status", "</tr>"), "TASK_FAILED", id+"-retry-2")
 	assert.Contains(t, between(t, page, "Last Task Status", "</tr>"), "TASK_RUNNING", id+"-retry-3")
@@ -157,9 +158,9 @@ func TestSandboxLinksSurviveAFrameworkReset(t *testing.T) {
 	b := newBackend(t)
 	id := b.submit(description("old"))
 	b.launch(id)
-	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, FrameworkId: testFramework})
-	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset})
-	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "new-0001"})
+	b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, FrameworkId: testFramework})
+	b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset})
+	b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "new-0001"})
 	assert.Contains(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "/frameworks/"+testFramework+"/executors/"+id+"/browse")
 }
 
@@ -205,7 +206,7 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 	d.Environment = []launch.KV{{Key: attack, Value: attack}}
 	d.Properties = []launch.KV{{Key: attack, Value: attack}}
 	id := b.submit(d)
-	b.report(b.launch(id), fsm.TaskFailed, attack, 0)
+	b.report(b.launch(id), fsmpb.TaskFailed, attack, 0)
 	spec, err := dispatcher.EncodeSpec(d)
 	if err != nil {
 		t.Fatal(err)
@@ -316,21 +317,21 @@ func TestAlertsSayWhatIsWrongAndWhatToDo(t *testing.T) {
 		"a node away": {func(b *backend) { b.members.Nodes[2].Healthy, b.members.Nodes[2].Problem = false, "connection refused" },
 			[]string{"1 of 3 nodes unreachable"}},
 		"disconnected": {func(b *backend) {
-			b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, FrameworkId: testFramework})
+			b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, FrameworkId: testFramework})
 			b.status = dispatcher.LeaderStatus{Leading: true, Err: errors.New("dial tcp: refused")}
 		}, []string{"Not connected to Mesos", "dial tcp: refused"}},
 		"not connected since a reset": {func(b *backend) {
 			for _, e := range []*fsmpb.FrameworkEvent{{Event: fsm.FrameworkRemove}, {Event: fsm.FrameworkReset}, {Event: fsm.FrameworkSubscribe, FrameworkId: "next"}, {Event: fsm.FrameworkDisconnect}} {
-				b.apply(fsm.NumberFrameworkEvent, e)
+				b.apply(fsmpb.NumberFrameworkEvent, e)
 			}
 		}, []string{"Not connected to Mesos: running drivers continue"}},
 		"never connected": {func(b *backend) {
-			b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect})
+			b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect})
 			b.members.Framework.RefusesDrivers = true
 		}, []string{"submissions are refused until then"}},
 		"queue full": {func(b *backend) { b.members.QueueFull = "7 drivers wait" }, []string{"No more drivers are accepted: 7 drivers wait."}},
 		"removed": {func(b *backend) {
-			b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, FrameworkId: testFramework})
+			b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, FrameworkId: testFramework})
 		}, []string{"is REMOVED", "<code>ha-dispatcher cluster reset-framework</code>"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -357,8 +358,10 @@ func TestTheClusterPageShowsNodesAndTheFramework(t *testing.T) {
 
 func TestTheClusterPageListsTheEventsOfTheLastHour(t *testing.T) {
 	b := newBackend(t)
-	b.apply(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalLeaderElected, Node: "n2", Message: "term 8, after <n1>"}})
-	b.apply(fsm.NumberCreateToken, &fsmpb.CreateToken{Token: &fsm.Token{Name: "nightly", Role: string(fsm.RoleRead), Hash: make([]byte, 32), Creator: "ann"}})
+	b.apply(fsmpb.NumberRecordEvent,
+		&fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsmpb.JournalLeaderElected, Node: "n2", Message: "term 8, after <n1>"}})
+	b.apply(fsmpb.NumberCreateToken,
+		&fsmpb.CreateToken{Token: &fsm.Token{Name: "nightly", Role: string(fsm.RoleRead), Hash: make([]byte, 32), Creator: "ann"}})
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/cluster")
 	assert.Contains(t, page, "Last hour", "leader elected: n2, term 8, after &lt;n1&gt;", " ago</span>", "token created by ann")
@@ -448,10 +451,10 @@ func TestAttemptsAreATimeline(t *testing.T) {
 	d.Supervise = true
 	id := b.submit(d)
 	task := b.launch(id) // each command takes a second
-	b.report(task, fsm.TaskRunning, "", -1)
-	b.report(task, fsm.TaskFailed, "Command exited with status 1", 0)
+	b.report(task, fsmpb.TaskRunning, "", -1)
+	b.report(task, fsmpb.TaskFailed, "Command exited with status 1", 0)
 	b.nowMs += 6000
-	b.report(b.launch(id), fsm.TaskRunning, "", -1)
+	b.report(b.launch(id), fsmpb.TaskRunning, "", -1)
 	page := getOK(t, b.pages(testConfig()), "/driver?id="+id)
 	assert.Contains(t, between(t, page, "Attempt 1</b>", "</li>"), "ran for 1 s", "Command exited with status 1",
 		`<rect class="staged" x="0" width="100" height="8"/><rect class="FAILED" x="100" width="100" height="8"/>`)

@@ -22,7 +22,7 @@ type health struct {
 	Nodes    string
 	Down     string // names the nodes that are not up
 	Mesos    string
-	Warnings string // the number of warnings about nodes, certificates and tokens, as text
+	Warnings string // the number of warnings, as text; see pageRequest.warnings
 }
 
 // health grades the cluster. It is bad without a leader or with a serious alert about Mesos or a node, and poor if a
@@ -120,7 +120,8 @@ func (pr *pageRequest) unreachableAlerts() []alert {
 	return []alert{{Text: text, Link: "cluster"}}
 }
 
-// warnings returns the problems of the nodes that respond, and those of certificates, tokens and agents.
+// warnings returns the problems of the nodes that respond, a pause of the cluster, and the problems of certificates,
+// tokens and agents.
 func (pr *pageRequest) warnings() (out []alert) {
 	if p := pr.cluster.Problem; p != "" {
 		out = append(out, alert{
@@ -133,8 +134,11 @@ func (pr *pageRequest) warnings() (out []alert) {
 	}
 	out = append(out, pr.certificateAlerts()...)
 	out = append(out, pr.tokenAlerts()...)
-	for _, warning := range wording.AgentWarnings(&pr.cluster) {
+	for _, warning := range wording.FailingAgentWarnings(pr.cluster.FailingAgents) {
 		out = append(out, alert{Text: "Launches keep failing.", Remedy: warning, Link: "agents"})
+	}
+	for _, warning := range wording.PausedAgentWarnings(pr.cluster.PausedAgents) {
+		out = append(out, alert{Text: "No new work is launched on paused agents.", Remedy: warning, Link: "agents"})
 	}
 	for i := range pr.cluster.Nodes {
 		n := &pr.cluster.Nodes[i]

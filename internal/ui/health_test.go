@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -32,6 +33,10 @@ func TestWarningsAreBannersOnEveryPage(t *testing.T) {
 		"a full disk": {func(c *api.Cluster, now time.Time) {
 			c.Nodes[1].Healthy, c.Nodes[1].Problem, c.Nodes[1].LastContact = false, "no space left", now
 		}, "poor", "unhealthy", []string{"Node n2 is unhealthy:", "no space left"}},
+		"a failing agent": {func(c *api.Cluster, _ time.Time) { c.FailingAgents = []api.FailingAgent{{Host: "h1", Launches: 3}} },
+			"poor", "healthy", []string{"Launches keep failing.", "agent h1: 3 launches"}},
+		"a paused agent": {func(c *api.Cluster, _ time.Time) { c.PausedAgents = []api.PausedAgent{{Host: "h1", Note: "new disk"}} },
+			"poor", "healthy", []string{"No new work is launched on paused agents.", "agent h1: paused since", "new disk"}},
 		"not a member": {func(c *api.Cluster, _ time.Time) { c.Problem = "it was removed" },
 			"bad", "healthy", []string{"not part of the cluster", "it was removed"}},
 	} {
@@ -71,7 +76,7 @@ func TestBannersSayHowSeriousAProblemIsAndHowManyThereAre(t *testing.T) {
 		"only for a restore drill":       func(b *backend) { b.state.RetireForDrill() },
 		"A queue accepts no more drivers": func(b *backend) {
 			b.members.QueueFull = "200 are waiting"
-			b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 200, RetainedDrivers: 9, RetryWaitMaxS: 60, DedupWindow: 10, FairShares: true})
+			b.apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 200, RetainedDrivers: 9, RetryWaitMaxS: 60, DedupWindow: 10, FairShares: true})
 		},
 	} {
 		b := newBackend(t)

@@ -7,15 +7,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 func TestADateFindsADriverOfWhichOnlyTheOutcomeIsKept(t *testing.T) {
-	n, b := statefixture.New(), newBackend(t)
+	n, b := fake.NewState(), newBackend(t)
 	b.state = n.State
-	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10, HistoryMib: 1})
-	id := n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Name: "old-report", Labels: []byte("team:etl")}).DriverId
-	n.Launch(id, fsm.TaskFinished)
+	n.Apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, DedupWindow: 10, HistoryMib: 1})
+	id := n.Apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Name: "old-report", Labels: []byte("team:etl")}).DriverId
+	n.Launch(id, fsmpb.TaskFinished)
 	n.SubmitInState(fsm.DriverKilled)
 	p := b.pages(testConfig())
 	assert.NotContains(t, getOK(t, p, "/drivers?since=&until="), "old-report")
@@ -33,13 +33,13 @@ func TestADateFindsADriverOfWhichOnlyTheOutcomeIsKept(t *testing.T) {
 }
 
 func TestADateFindsAnApplicationOfWhichOnlyTheOutcomeIsKept(t *testing.T) {
-	n, b := statefixture.New(), newBackend(t)
+	n, b := fake.NewState(), newBackend(t)
 	b.state = n.State
 	for name := "old-report"; n.State.View().Index() < 410; name = "later" {
-		id := n.Apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		id := n.Apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 			App: &fsmpb.RegisterApp{}, IdPrefix: "app-", FailoverTimeoutMs: 1000, Summary: &fsmpb.AppSummary{Name: name},
 		}).AppId
-		n.Apply(fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
+		n.Apply(fsmpb.NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
 	}
 	cfg := testConfig()
 	cfg.Applications = hosted{}

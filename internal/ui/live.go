@@ -70,8 +70,8 @@ func (pr *pageRequest) healthChecksum() string {
 	return fmt.Sprint(crc32.ChecksumIEEE(fmt.Append(nil, pr.health(), pr.alerts(), pr.cluster.Framework)))
 }
 
-// hasChanged reports whether a change from this number on affects the page. One of quotas does, because it may hide the
-// subject. A change to the subject counts only if the visitor may still see it.
+// hasChanged reports whether a change from this number on affects the page. A change of a quota always does, because it may
+// hide the subject. A change to the subject counts only if the visitor may still see it.
 func (pr *pageRequest) hasChanged(since uint64) bool {
 	if pr.subject == "" {
 		return since != pr.view.NextChange()

@@ -45,7 +45,7 @@ func TestAPageHearsOfTheChangesSinceItWasRendered(t *testing.T) {
 	assert.Equal(t, "the list after a submission", list.changed(), true)
 	assert.Equal(t, "the list once it has been told", list.changed(), false)
 	assert.Equal(t, "the page of another driver", driver.changed(), false)
-	b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+	b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 	assert.Equal(t, "the page of a driver that is killed", driver.changed(), true)
 	driver.query.Set("since", "999")
 	assert.Equal(t, "a page from a node that is further ahead", driver.changed(), true)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -93,7 +92,7 @@ func (pr *pageRequest) overviewPage() (any, error) {
 		firstRows("finished", "Finished Drivers", counts.Finished, pr.view.Finished, listLinkForStates(fsm.DriverState.Terminal)),
 	}}
 	pr.tagHeads[len(pr.tagHeads)-1] = "" // hide the labels to make space for the reasons
-	body.Schedules = pr.scheduleTable(schedulequery.Schedules{OnlyProblems: true, Limit: overviewRows}.Find(pr.view))
+	body.Schedules = pr.scheduleTable(query.Schedules{OnlyProblems: true, Limit: overviewRows}.Find(pr.view))
 	body.Capacity = pr.capacity()
 	body.Results = pr.results()
 	pr.refreshOften = pr.cfg.Agents != nil // the gauges include what other frameworks use

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -16,7 +17,7 @@ func TestTheOverviewCountsHowRetainedDriversEnded(t *testing.T) {
 	assert.Contains(t, results(), "<b>5</b> ended since", p.timeAt(first.FinishedMs).Text, "succeeded</a> <b>1</b>", "failed</a> <b>3</b>",
 		"killed</a> <b>1</b>", "state=FAILED")
 	assert.NotContains(t, results(), "Only retained", "As of")
-	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 2, RetryWaitMaxS: 60, DedupWindow: 10})
+	b.apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 2, RetryWaitMaxS: 60, DedupWindow: 10})
 	assert.Contains(t, results(), "<b>2</b> ended since", "succeeded</a> <b>0</b>", "Only retained drivers are counted")
 	assert.NotContains(t, results(), p.timeAt(first.FinishedMs).Text)
 }

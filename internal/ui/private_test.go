@@ -19,10 +19,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/agents"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // marker is in every text of the private jobs.
@@ -73,7 +73,7 @@ func visitedBy(c query.Caller, p *Pages) http.Handler {
 
 // allow makes the queue finance private, with these members.
 func (b *backend) allow(users ...string) {
-	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: users, Private: true}})
+	b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: users, Private: true}})
 }
 
 // privateJobs fills a private queue with drivers, a schedule and an application. It returns the configuration of pages that
@@ -88,31 +88,32 @@ func (b *backend) privateJobs() (Config, *strings.Replacer) {
 	}
 	fail := func(id string) string {
 		task := b.launch(id)
-		b.report(task, fsm.TaskFailed, marker, 0)
-		b.apply(fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &fsm.Failure{Reason: marker, Stderr: marker}})
+		b.report(task, fsmpb.TaskFailed, marker, 0)
+		b.apply(fsmpb.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &fsm.Failure{Reason: marker, Stderr: marker}})
 		return id
 	}
 	queued, running := b.submit(d), b.submit(d)
 	killed, failed := b.submit(d), fail(b.submit(d))
-	b.report(b.launch(running), fsm.TaskRunning, marker, -1)
-	b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: killed, Reason: marker, User: "olga"})
+	b.report(b.launch(running), fsmpb.TaskRunning, marker, -1)
+	b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: killed, Reason: marker, User: "olga"})
 	d.Supervise = true
 	retrying := fail(b.submit(d))
 
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{SubmissionChange: marker, Schedule: &fsmpb.Schedule{
-		Name: "closing", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 10, User: "olga",
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{SubmissionChange: marker, Schedule: &fsmpb.Schedule{
+		Name: "closing", Cron: "@daily", Timezone: "UTC", Overlap: schedule.OverlapForbid, Keep: 10, User: "olga",
 		Driver: &fsmpb.SubmitDriver{
 			Name: marker, Queue: "finance", Cores: 1, MemMib: 1024, User: "olga", Spec: assert.Must(dispatcher.EncodeSpec(d)),
 		},
 	}})
-	fail(b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "closing", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000}}).DriverId)
-	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "closing", Paused: true, Note: marker, User: "olga"})
+	fail(b.apply(fsmpb.NumberRunSchedule,
+		&fsmpb.RunSchedule{Name: "closing", Kind: string(fsmpb.RunBackfill), TimesMs: []int64{1000}}).DriverId)
+	b.apply(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "closing", Paused: true, Note: marker, User: "olga"})
 
-	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+	b.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		App: &fsmpb.RegisterApp{AppId: "session", Name: marker, FrameworkId: "fw"}, FailoverTimeoutMs: 1000,
 		RegisteredBy: "olga", Queue: "finance",
 	})
-	// These applications ignore the view, as those of another program might.
+	// These applications ignore the view, so the pages must hide them on their own.
 	apps := hosted{
 		apps: []api.AppStatus{{
 			ID: "session", Name: marker, State: api.AppRunning, Problem: marker,
@@ -120,10 +121,10 @@ func (b *backend) privateJobs() (Config, *strings.Replacer) {
 		}},
 		executors: []api.AppExecutor{{ID: "0", State: "FAILED", Reason: marker}},
 	}
-	list := agents.New(agents.Config{
-		Fetch: func(context.Context) ([]operator.Agent, error) {
-			used := []operator.Resource{{Name: "cpus", Role: "*", Total: 4, Used: 1}}
-			return []operator.Agent{{ID: testAgent, Host: "agent-0.example", State: operator.Active, Resources: used}}, nil
+	list := query.NewAgentList(query.AgentListConfig{
+		Fetch: func(context.Context) ([]mesosapi.Agent, error) {
+			used := []mesosapi.Resource{{Name: "cpus", Role: "*", Total: 4, Used: 1}}
+			return []mesosapi.Agent{{ID: testAgent, Host: "agent-0.example", State: mesosapi.Active, Resources: used}}, nil
 		},
 		View: b.state.View, Apps: apps.Apps, Clock: time.Now,
 	})
@@ -132,7 +133,7 @@ func (b *backend) privateJobs() (Config, *strings.Replacer) {
 	b.nowMs += 6 * time.Minute.Milliseconds() // the queued driver is now stuck
 
 	cfg := testConfig()
-	cfg.Actions, cfg.AppAndQueueActions = true, true
+	cfg.Actions = true
 	cfg.Applications, cfg.Agents = apps, list.Agents
 	return cfg, strings.NewReplacer("{QUEUED}", queued, "{RUNNING}", running, "{KILLED}", killed, "{FAILED}", failed, "{RETRYING}", retrying)
 }
@@ -196,12 +197,12 @@ func TestAScheduleThatLeavesAPrivateQueueRevealsNoEarlierRuns(t *testing.T) {
 	b := newBackend(t)
 	cfg, _ := b.privateJobs()
 	b.allow("ann", "olga")
-	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "closing", User: "olga"})
-	run := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "closing", TimesMs: []int64{b.nowMs}})
-	b.report(b.launch(run.DriverId), fsm.TaskFailed, marker, 0)
+	b.apply(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "closing", User: "olga"})
+	run := b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "closing", TimesMs: []int64{b.nowMs}})
+	b.report(b.launch(run.DriverId), fsmpb.TaskFailed, marker, 0)
 	old, _ := b.state.View().Schedule("closing")
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Revision: old.Revision, SubmissionChange: marker, Schedule: &fsmpb.Schedule{
-		Name: "closing", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 10, User: "olga",
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Revision: old.Revision, SubmissionChange: marker, Schedule: &fsmpb.Schedule{
+		Name: "closing", Cron: "@daily", Timezone: "UTC", Overlap: schedule.OverlapForbid, Keep: 10, User: "olga",
 		Driver: &fsmpb.SubmitDriver{Cores: 1, MemMib: 1024, User: "olga", Spec: assert.Must(dispatcher.EncodeSpec(description("open")))},
 	}})
 	p := b.pages(cfg)
@@ -268,9 +269,9 @@ func TestPagesCountOnlyTheDriversThatTheyList(t *testing.T) {
 	assert.Contains(t, getOK(t, outside, "/timeline"), `Timeline <span class="count">0<`, "No drivers in this period.")
 
 	b.user = "bob"
-	b.report(b.launch(b.submit(description("failed"))), fsm.TaskFailed, "", 0)
-	b.report(b.launch(b.submit(description("succeeded"))), fsm.TaskFinished, "", 0)
-	b.report(b.launch(b.submit(description("running"))), fsm.TaskRunning, "", -1)
+	b.report(b.launch(b.submit(description("failed"))), fsmpb.TaskFailed, "", 0)
+	b.report(b.launch(b.submit(description("succeeded"))), fsmpb.TaskFinished, "", 0)
+	b.report(b.launch(b.submit(description("running"))), fsmpb.TaskRunning, "", -1)
 	b.submit(description("stuck"))
 	cfg.Clock = func() time.Time { return time.UnixMilli(b.nowMs).Add(6 * time.Minute) }
 	p := assert.Must(New(cfg, b))
@@ -295,11 +296,11 @@ func TestPagesCountOnlyTheDriversThatTheyList(t *testing.T) {
 func TestManyPrivateDriversNeitherCountNorCrowdOutOthers(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
 	b.allow("ann")
-	b.report(b.launch(b.submit(description("failed"))), fsm.TaskFailed, "", 0)
+	b.report(b.launch(b.submit(description("failed"))), fsmpb.TaskFailed, "", 0)
 	for range maxUncachedTally + 1 {
 		b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
 		id := b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
-		b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+		b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 		b.nowMs -= 3000 // keeps the failure recent
 	}
 	now := time.UnixMilli(b.nowMs)
@@ -323,7 +324,7 @@ func TestManyPrivateDriversNeitherCountNorCrowdOutOthers(t *testing.T) {
 func TestTwoTeamsShareACountThatCoversThemBoth(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
 	b.allow("ann")
-	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "research", AllowedUsers: []string{"bob"}, Private: true}})
+	b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "research", AllowedUsers: []string{"bob"}, Private: true}})
 	for range maxUncachedTally + 1 {
 		b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
 	}
@@ -387,11 +388,11 @@ func TestALivePageHearsNoMoreOfADriverThatItsReaderMayNotSee(t *testing.T) {
 		running := ids.Replace("{RUNNING}")
 		page := openPage(t, visitedBy(member, b.pages(cfg)), "/driver?id="+running)
 		assert.Equal(t, "a change at the start", page.changed(), false)
-		b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: running})
+		b.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: running})
 		assert.Equal(t, "a change for a member", page.changed(), true)
 		b.allow("joe")
 		assert.Equal(t, "a change that makes the page drop the driver", page.changed(), true)
-		b.report(fsm.TaskID(running, 0), fsm.TaskKilled, "", -1)
+		b.report(fsm.TaskID(running, 0), fsmpb.TaskKilled, "", -1)
 		assert.Equal(t, "a change for a former member", page.changed(), false)
 	})
 }
@@ -401,7 +402,7 @@ func TestAStandInIsOfferedOnlyTheButtonsThatWork(t *testing.T) {
 	cfg, ids := b.privateJobs()
 	pages := visitedBy(query.Caller{User: "ann", Role: fsm.RoleSubmit}, assert.Must(New(cfg, b)))
 	for _, standIn := range []bool{false, true} {
-		b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", StandIn: standIn}, AddUsers: []string{"olga"}})
+		b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", StandIn: standIn}, AddUsers: []string{"olga"}})
 		offers := func(page, request string) bool {
 			w := httptest.NewRecorder()
 			pages.ServeHTTP(w, httptest.NewRequest(http.MethodGet, ids.Replace(page), nil))
@@ -420,7 +421,7 @@ func TestAStandInIsOfferedOnlyTheButtonsThatWork(t *testing.T) {
 
 func TestTheTimelineDoesNotCountTheDeletedDriversOfOthers(t *testing.T) {
 	b := newBackend(t)
-	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 4, RetryWaitMaxS: 60, DedupWindow: 10})
+	b.apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 4, RetryWaitMaxS: 60, DedupWindow: 10})
 	b.night(8, time.Hour)
 	p := b.pages(testConfig())
 	assert.Contains(t, getOK(t, visitedBy(outsider, p), "/timeline"), "up to 3 deleted drivers")

@@ -111,7 +111,7 @@ func (pr *pageRequest) queuesPage() (any, error) {
 	body.Default = restyle(query.Limits(pr.view.Quota("", fsm.AnyUser)))
 	pr.finishAccounts(&body.Queues, "queues")
 	pr.finishAccounts(&body.Users, "users")
-	if pr.cfg.AppAndQueueActions && pr.mayOperate() {
+	if pr.mayOperate() {
 		body.Queues.Acts = pr.root()
 	}
 	return body, nil

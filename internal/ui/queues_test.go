@@ -24,10 +24,11 @@ func (b *backend) sharing() {
 		{User: fsm.AnyUser, TotalCores: 8},
 		{User: "<i>ann</i>&co", Running: 1},
 	} {
-		b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
+		b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
 	}
 	submit := func(queue, user string) string {
-		return b.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: testPrefix, Name: "job", Queue: queue, User: user, Cores: 2, MemMib: 4096}).DriverId
+		return b.apply(fsmpb.NumberSubmitDriver,
+			&fsmpb.SubmitDriver{IdPrefix: testPrefix, Name: "job", Queue: queue, User: user, Cores: 2, MemMib: 4096}).DriverId
 	}
 	b.launch(submit("etl", "<i>ann</i>&co"))
 	b.launch(submit("etl", "bob"))
@@ -59,7 +60,7 @@ func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 	assert.NotContains(t, page, "<i>", "<b>disks", "secret-operator")
 
 	for i := range maxAccountRows {
-		b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fmt.Sprintf("a%03d", i), Running: 1}})
+		b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fmt.Sprintf("a%03d", i), Running: 1}})
 	}
 	page = getOK(t, p, "/queues")
 	assert.Contains(t, page, "first 100 of 102", "<b>bob</b>")
@@ -73,7 +74,7 @@ func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 func TestQueuesWithoutButtonsHaveNoColumnForThem(t *testing.T) {
 	b := newBackend(t)
 	b.sharing()
-	assert.NotContains(t, getOK(t, actingPages(b), "/queues"), `class="act"`, "Without JavaScript")
+	assert.NotContains(t, getOK(t, b.pages(testConfig()), "/queues"), `class="act"`, "Without JavaScript")
 }
 
 func TestHeldDriversDoNotCountTowardTheSharedLimit(t *testing.T) {
@@ -81,7 +82,7 @@ func TestHeldDriversDoNotCountTowardTheSharedLimit(t *testing.T) {
 	b.submit(description("held"))
 	p := b.pages(testConfig())
 	assert.Contains(t, getOK(t, p, "/cluster"), "<td>1 of at most 1,000,000<")
-	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true}})
+	b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true}})
 	assert.Contains(t, getOK(t, p, "/cluster"), "<td>0 of at most 1,000,000, and 1 held back<")
 }
 
@@ -90,14 +91,14 @@ func TestWithFairSharesTheLimitIsShownForEachQueue(t *testing.T) {
 	b.submit(description("waiting"))
 	policy := fsm.DefaultPolicy()
 	policy.FairShares = true
-	b.apply(fsm.NumberSetPolicy, policy)
+	b.apply(fsmpb.NumberSetPolicy, policy)
 	assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), "<td>1 in all (at most 200 in each queue)<")
 }
 
 func TestSharesAndWeightsAreShownWhileSharesAreOn(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
 	b.sharing()
-	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", Weight: 4}})
+	b.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", Weight: 4}})
 	cfg.Agents = func(context.Context, query.Caller, url.Values) (api.AgentList, error) {
 		return api.AgentList{Resources: []api.AgentResource{{Name: "cpus", Total: 16}, {Name: "mem", Total: 16384}}}, nil
 	}
@@ -108,7 +109,7 @@ func TestSharesAndWeightsAreShownWhileSharesAreOn(t *testing.T) {
 
 	policy := fsm.DefaultPolicy()
 	policy.FairShares = true
-	b.apply(fsm.NumberSetPolicy, policy)
+	b.apply(fsmpb.NumberSetPolicy, policy)
 	assert.Contains(t, row("etl"), "priority 0, share 50.0 % (12.5 % per weight), weight 4<") // of the memory
 	assert.Contains(t, row("default"), "priority 0, share 0.0 % (0.0 % per weight), weight 1<")
 	cfg.Agents = nil

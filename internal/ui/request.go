@@ -59,7 +59,7 @@ func (e *pageError) Error() string { return e.Text }
 // or build fails, it renders an error page instead.
 func (p *Pages) pageHandler(name string, build func(*pageRequest) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		pr := &pageRequest{Pages: p, req: r, title: p.cfg.Title}
+		pr := &pageRequest{Pages: p, req: r, title: defaultTitle}
 		status, templateName := http.StatusOK, name
 		err := pr.loadState()
 		var body any

@@ -17,7 +17,7 @@ func TestADriverThatCouldNotBeLaunchedIsShown(t *testing.T) {
 	b := newBackend(t)
 	d := description("rejected")
 	id := b.submit(d)
-	b.apply(fsm.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no such volume"})
+	b.apply(fsmpb.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no such volume"})
 	p := b.pages(testConfig())
 	finished := between(t, getOK(t, p, "/"), "Finished Drivers", "</section>")
 	assert.Contains(t, between(t, finished, "driver?id="+id, "</tr>"), "no such volume")
@@ -32,10 +32,11 @@ func TestStateTextHasTheFieldsThatTheStatusHas(t *testing.T) {
 	p := b.pages(testConfig())
 	for want, st := range map[string]*fsm.Status{
 		"":                 nil,
-		"State: TASK_LOST": {State: int32(fsm.TaskLost)},
+		"State: TASK_LOST": {State: int32(fsmpb.TaskLost)},
 		"State: TASK_ERROR, Message: m, Healthy: false, Source: SOURCE_MASTER, Reason: REASON_TASK_INVALID, Time: 1970-01-01 00:00:01": {
-			State: int32(fsm.TaskError), Message: "m", HasHealthy: true, HasSource: true, Source: 0, HasReason: true, Reason: 14, Timestamp: 1},
-		"State: TASK_RUNNING, Healthy: true, Source: SOURCE_EXECUTOR": {State: int32(fsm.TaskRunning), HasHealthy: true, Healthy: true, HasSource: true, Source: 2},
+			State: int32(fsmpb.TaskError), Message: "m", HasHealthy: true, HasSource: true, Source: 0, HasReason: true, Reason: 14, Timestamp: 1},
+		"State: TASK_RUNNING, Healthy: true, Source: SOURCE_EXECUTOR": {State: int32(fsmpb.TaskRunning), HasHealthy: true, Healthy: true,
+			HasSource: true, Source: 2},
 	} {
 		got := p.stateText(st)
 		if got != want {

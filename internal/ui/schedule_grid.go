@@ -8,9 +8,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
-	dates "github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 )
 
 // The grid on a schedule's page shows what became of each scheduled time, even if its run is no longer kept. Schedules
@@ -121,18 +121,18 @@ type gridDay struct {
 // timeGrid returns the page of the grid that ends at the parameter "until", or else at the latest time. It fails only
 // if that parameter is invalid.
 func (pr *pageRequest) timeGrid(s *fsm.Schedule, zone *time.Location) (g timeGrid, err error) {
-	var p schedulequery.Period
+	var p query.SchedulePeriod
 	if text := pr.req.URL.Query().Get("until"); text != "" {
-		var until dates.End
+		var until units.PeriodEnd
 		if err := until.UnmarshalText([]byte(text)); err != nil {
 			return g, &pageError{Status: http.StatusBadRequest, Text: "until: " + err.Error(),
 				Link: pr.linkWith("until", ""), LinkTo: "Show the latest times"}
 		}
-		_, p.To, _ = dates.Resolve(until, until, zone, time.Time{})
+		_, p.To, _ = units.ResolvePeriod(until, until, zone, time.Time{})
 		g.Until = p.To.In(zone).Format(time.DateOnly)
 		g.Latest = pr.linkWith("until", "")
 	}
-	page, readErr := schedulequery.Outcomes(pr.view, s, p, pr.cfg.Clock())
+	page, readErr := query.ScheduleOutcomes(pr.view, s, p, pr.cfg.Clock())
 	if readErr != nil { // the rest of the page is still useful
 		g.Error = readErr.Error()
 	} else if len(page.Times) > 0 {

@@ -15,7 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/query/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -66,7 +65,7 @@ type schedulesBody struct {
 // schedulesPage builds one page of the list of schedules.
 func (pr *pageRequest) schedulesPage() (any, error) {
 	pr.title = "Schedules"
-	q, err := schedulequery.ParseSchedules(pr.req.URL.Query())
+	q, err := query.ParseSchedules(pr.req.URL.Query())
 	if err != nil {
 		return nil, &pageError{Status: http.StatusBadRequest, Text: err.Error(), Link: "schedules", LinkTo: "All schedules"}
 	}
@@ -84,7 +83,7 @@ func (pr *pageRequest) schedulesPage() (any, error) {
 }
 
 // scheduleTable returns the table of one page of schedules, sorted as the request asks.
-func (pr *pageRequest) scheduleTable(page schedulequery.SchedulePage) scheduleTable {
+func (pr *pageRequest) scheduleTable(page query.SchedulePage) scheduleTable {
 	table := scheduleTable{Matching: page.Matching}
 	for _, s := range page.Schedules {
 		table.Rows = append(table.Rows, pr.scheduleRow(s))
@@ -95,8 +94,8 @@ func (pr *pageRequest) scheduleTable(page schedulequery.SchedulePage) scheduleTa
 
 // scheduleRow summarizes a schedule, with its secrets redacted.
 func (pr *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
-	info := schedulequery.Schedule(pr.view, s, pr.redactor())
-	zone, _ := schedulequery.Zone(s)
+	info := query.Schedule(pr.view, s, pr.redactor())
+	zone, _ := query.ScheduleZone(s)
 	link := pr.itemLink("schedule", info.Name)
 	r := scheduleRow{Schedule: info, State: scheduleState(&info), Link: link, Next: pr.timeInZone(s.NextMs, zone)}
 	if pr.isUnnamedCommand(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec}) {
@@ -113,7 +112,7 @@ func (pr *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
 		r.Progress = wording.Backfill(info.Backfill, info.Paused)
 	}
 	// If the outcomes cannot be read, the strip stays empty, and the grid on the schedule's page shows the error.
-	recent, _ := schedulequery.Outcomes(pr.view, s, schedulequery.Period{Limit: recentOutcomes}, pr.cfg.Clock())
+	recent, _ := query.ScheduleOutcomes(pr.view, s, query.SchedulePeriod{Limit: recentOutcomes}, pr.cfg.Clock())
 	for _, t := range recent.Times {
 		r.Results = append(r.Results, pr.outcomeIcon(t, ""))
 	}
@@ -179,8 +178,8 @@ func (pr *pageRequest) schedulePage() (any, error) {
 			Link: "schedules", LinkTo: "All schedules"}
 	}
 	pr.title = "Schedule " + name
-	zone, _ := schedulequery.Zone(s)
-	runs := schedulequery.Runs(pr.view, s)
+	zone, _ := query.ScheduleZone(s)
+	runs := query.ScheduleRuns(pr.view, s)
 	slices.SortStableFunc(runs, func(a, b *fsm.Driver) int { return cmp.Compare(b.Run.TimeMs, a.Run.TimeMs) })
 	body := &scheduleBody{scheduleRow: pr.scheduleRow(s), Runs: pr.runTable(runs, zone), Durations: pr.durationChart(runs, zone)}
 	var err error

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
@@ -23,8 +24,8 @@ func (b *backend) schedules() {
 		b.t.Fatal(err)
 	}
 	for name, cron := range map[string]string{"hourly-import": "0 * * * *", "nightly-report": "0 2 * * *", "weekly": "@weekly"} { //lint:ordered the pages sort them
-		b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-			Name: name, Cron: cron, Timezone: "Europe/Berlin", Overlap: fsm.OverlapForbid, Keep: 10, User: "ann",
+		b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+			Name: name, Cron: cron, Timezone: "Europe/Berlin", Overlap: schedule.OverlapForbid, Keep: 10, User: "ann",
 			Driver: &fsmpb.SubmitDriver{Name: "org.example.Job", Cores: 1, MemMib: 1024, User: "ann", Spec: spec},
 		}})
 	}
@@ -32,15 +33,16 @@ func (b *backend) schedules() {
 		s, _ := b.state.View().Schedule(name)
 		due := max(s.NextMs, testStart)
 		if s.NextMs == 0 {
-			b.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: s.Revision, NextMs: due})
+			b.apply(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: s.Revision, NextMs: due})
 		}
-		return b.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: name, Revision: s.Revision, DueMs: due, RunMs: due, NextMs: due + 3_600_000}).DriverId
+		return b.apply(fsmpb.NumberAdvanceSchedule,
+			&fsmpb.AdvanceSchedule{Name: name, Revision: s.Revision, DueMs: due, RunMs: due, NextMs: due + 3_600_000}).DriverId
 	}
 	for range 3 {
-		b.report(b.launch(next("hourly-import")), fsm.TaskFinished, "", 0)
+		b.report(b.launch(next("hourly-import")), fsmpb.TaskFinished, "", 0)
 	}
-	b.report(b.launch(next("nightly-report")), fsm.TaskFailed, "Command exited with status 137", 0)
-	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "weekly", Paused: true, Note: "until the disks are replaced", User: "bob"})
+	b.report(b.launch(next("nightly-report")), fsmpb.TaskFailed, "Command exited with status 137", 0)
+	b.apply(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "weekly", Paused: true, Note: "until the disks are replaced", User: "bob"})
 }
 
 func TestSchedulePagesShowSettingsAndRuns(t *testing.T) {
@@ -68,8 +70,9 @@ func TestSchedulePagesShowProblems(t *testing.T) {
 	cfg := testConfig()
 	cfg.Actions = true
 	p := b.pages(cfg)
-	first := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly-report", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000, 2000, 3000}})
-	b.report(b.launch(first.DriverId), fsm.TaskFailed, "no input", 0)
+	first := b.apply(fsmpb.NumberRunSchedule,
+		&fsmpb.RunSchedule{Name: "nightly-report", Kind: string(fsmpb.RunBackfill), TimesMs: []int64{1000, 2000, 3000}})
+	b.report(b.launch(first.DriverId), fsmpb.TaskFailed, "no input", 0)
 	both := []string{"failed: Command exited with status 137", "1 run of a backfill failed", "0 of 3 succeeded, 1 failed, 1 in progress, 1 waiting"}
 	for _, target := range []string{"/", "/schedules?problems=true", "/schedule?id=nightly-report"} {
 		page := getOK(t, p, target)
@@ -85,8 +88,9 @@ func TestSchedulePagesShowProblems(t *testing.T) {
 func TestSchedulesArePagedAndSearched(t *testing.T) {
 	b := newBackend(t)
 	for i := range 2*schedulesPerPage + 1 {
-		b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-			Name: fmt.Sprintf("s%03d", i), Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1},
+		b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+			Name: fmt.Sprintf("s%03d", i), Cron: "@daily", Overlap: schedule.OverlapForbid, Keep: 1,
+			Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1},
 		}})
 	}
 	p := b.pages(testConfig())
@@ -110,9 +114,9 @@ func TestSchedulesArePagedAndSearched(t *testing.T) {
 func TestAScheduleWithAProblemIsNotGreen(t *testing.T) {
 	b := newBackend(t)
 	b.schedules()
-	backfill := b.apply(fsm.NumberRunSchedule,
-		&fsmpb.RunSchedule{Name: "hourly-import", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000}})
-	b.report(b.launch(backfill.DriverId), fsm.TaskFailed, "no input", 0)
+	backfill := b.apply(fsmpb.NumberRunSchedule,
+		&fsmpb.RunSchedule{Name: "hourly-import", Kind: string(fsmpb.RunBackfill), TimesMs: []int64{1000}})
+	b.report(b.launch(backfill.DriverId), fsmpb.TaskFailed, "no input", 0)
 	p := b.pages(testConfig())
 	for _, target := range []string{"/", "/schedules"} {
 		assert.Contains(t, between(t, getOK(t, p, target), `id="schedule-hourly-import"`, "</tr>"), "badge PROBLEM")
@@ -128,11 +132,11 @@ func TestRunsWithoutANameGetThatOfTheirSchedule(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-			Name: "tidy", Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1,
+		b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+			Name: "tidy", Cron: "@daily", Overlap: schedule.OverlapForbid, Keep: 1,
 			Driver: &fsmpb.SubmitDriver{Name: name, Cores: 1, MemMib: 1, Spec: spec},
 		}})
-		id := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "tidy", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000}}).DriverId
+		id := b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "tidy", Kind: string(fsmpb.RunBackfill), TimesMs: []int64{1000}}).DriverId
 		b.launch(id)
 		cfg.Agents = b.agents(1, nil)
 		p := b.pages(cfg)
@@ -150,15 +154,15 @@ func TestAScheduleHasAChartOfDurations(t *testing.T) {
 	b.schedules()
 	p := b.pages(testConfig())
 	assert.NotContains(t, getOK(t, p, "/schedule?id=weekly"), "Durations")
-	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "weekly"})
+	b.apply(fsmpb.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "weekly"})
 	for i, run := range []struct {
 		seconds int64
 		end     fsm.TaskState
-	}{{60, fsm.TaskFinished}, {600, fsm.TaskFailed}, {300, fsm.TaskFinished}} {
+	}{{60, fsmpb.TaskFinished}, {600, fsmpb.TaskFailed}, {300, fsmpb.TaskFinished}} {
 		times := []int64{int64(i+1) * 86_400_000}
-		id := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "weekly", Kind: string(fsm.RunBackfill), TimesMs: times}).DriverId
+		id := b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "weekly", Kind: string(fsmpb.RunBackfill), TimesMs: times}).DriverId
 		task := b.launch(id)
-		b.report(task, fsm.TaskRunning, "", -1)
+		b.report(task, fsmpb.TaskRunning, "", -1)
 		b.nowMs += (run.seconds - 1) * 1000
 		b.report(task, run.end, "", -1)
 	}
@@ -170,12 +174,12 @@ func TestAScheduleHasAChartOfDurations(t *testing.T) {
 func TestARunThatReachedItsTimeLimitIsChartedAsFailed(t *testing.T) {
 	b := newBackend(t)
 	b.daily("slow", &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1, TimeLimits: &fsm.TimeLimits{RunMs: 60_000}})
-	id := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "slow", TimesMs: []int64{1000}}).DriverId
+	id := b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "slow", TimesMs: []int64{1000}}).DriverId
 	task := b.launch(id)
-	b.report(task, fsm.TaskRunning, "", -1)
+	b.report(task, fsmpb.TaskRunning, "", -1)
 	b.nowMs += 60_000
-	b.apply(fsm.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{id}})
-	b.report(task, fsm.TaskKilled, "", -1)
+	b.apply(fsmpb.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{id}})
+	b.report(task, fsmpb.TaskKilled, "", -1)
 	chart := between(t, getOK(t, b.pages(testConfig()), "/schedule?id=slow"), `<h2 id="durations">`, "</section>")
 	assert.Contains(t, chart, `<a class="failed"`, "KILLED at its time limit")
 }
@@ -183,14 +187,14 @@ func TestARunThatReachedItsTimeLimitIsChartedAsFailed(t *testing.T) {
 func TestAnUncertainRunIsNotCharted(t *testing.T) {
 	b := newBackend(t)
 	b.daily("nightly", &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1})
-	task := b.launch(b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{1000}}).DriverId)
-	b.report(task, fsm.TaskRunning, "", -1)
+	task := b.launch(b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{1000}}).DriverId)
+	b.report(task, fsmpb.TaskRunning, "", -1)
 	p := b.pages(testConfig())
 	assert.Contains(t, getOK(t, p, "/schedule?id=nightly"), "Durations")
 
 	b.nowMs += 3 * time.Hour.Milliseconds()
 	b.state.Recover(time.UnixMilli(b.nowMs))
-	b.report(task, fsm.TaskGone, "", -1)
+	b.report(task, fsmpb.TaskGone, "", -1)
 	page := getOK(t, p, "/schedule?id=nightly")
 	assert.Contains(t, page, "Uncertain times")
 	assert.NotContains(t, page, "Durations")
@@ -217,8 +221,8 @@ func TestAScheduleShowsWhatItSubmits(t *testing.T) {
 
 // daily adds a schedule that submits a driver.
 func (b *backend) daily(name string, d *fsmpb.SubmitDriver) {
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: name, Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: d,
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: name, Cron: "@daily", Overlap: schedule.OverlapForbid, Keep: 1, Driver: d,
 	}})
 }
 
@@ -226,8 +230,8 @@ func TestTheDetailsOfRunsAreNotClippedInARealBrowser(t *testing.T) {
 	chromium := fixture.Require(t, findChromium)
 	b := newBackend(t)
 	b.daily("tidy", &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1})
-	id := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "tidy", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000}}).DriverId
-	b.report(b.launch(id), fsm.TaskFailed, strings.Repeat("the input directory is empty; ", 6), 0)
+	id := b.apply(fsmpb.NumberRunSchedule, &fsmpb.RunSchedule{Name: "tidy", Kind: string(fsmpb.RunBackfill), TimesMs: []int64{1000}}).DriverId
+	b.report(b.launch(id), fsmpb.TaskFailed, strings.Repeat("the input directory is empty; ", 6), 0)
 	pages := actingPages(b)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
@@ -61,9 +60,9 @@ func TestDurationsAreSortedByLength(t *testing.T) {
 	b := newBackend(t)
 	for _, seconds := range []int64{120, 30, 3600} {
 		task := b.launch(b.submit(description("job")))
-		b.report(task, fsm.TaskRunning, "", -1)
+		b.report(task, fsmpb.TaskRunning, "", -1)
 		b.nowMs += (seconds - 1) * 1000
-		b.report(task, fsm.TaskFinished, "", -1)
+		b.report(task, fsmpb.TaskFinished, "", -1)
 	}
 	wantOrder(t, getOK(t, b.pages(testConfig()), "/drivers?sort-drivers=detail"), "ran for 30 s", "ran for 2 min", "ran for 1 h")
 }

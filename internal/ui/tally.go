@@ -37,7 +37,7 @@ type tallyKey struct {
 type tallyGroup struct {
 	size     int
 	oldestMs int64 // the earliest end, in Unix milliseconds; 0 if none has ended
-	// keptFailures of the drivers have outlived the successes of their time. They don't count for oldestMs.
+	// keptFailures is how many of the drivers are still kept only because they have failed. They don't count for oldestMs.
 	keptFailures int
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -85,7 +86,7 @@ func reportedEnd(a *fsm.Attempt) int64 {
 
 // hasFailed reports whether an attempt that has ended did so in another way than by finishing or being killed.
 func hasFailed(a *fsm.Attempt) bool {
-	return a.Last != nil && fsm.TaskState(a.Last.State) != fsm.TaskFinished && fsm.TaskState(a.Last.State) != fsm.TaskKilled
+	return a.Last != nil && fsm.TaskState(a.Last.State) != fsmpb.TaskFinished && fsm.TaskState(a.Last.State) != fsmpb.TaskKilled
 }
 
 // numSteps is the number of steps in a curve across the whole timeline. templates/timeline.html has it in a viewBox.

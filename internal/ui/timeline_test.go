@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -24,11 +25,11 @@ func (b *backend) night(jobs int, each time.Duration) (ids []string) {
 	}
 	for i, id := range ids {
 		task := b.launch(id)
-		b.report(task, fsm.TaskRunning, "", -1)
+		b.report(task, fsmpb.TaskRunning, "", -1)
 		b.pass(each)
-		end, why := fsm.TaskFinished, ""
+		end, why := fsmpb.TaskFinished, ""
 		if i%5 == 3 {
-			end, why = fsm.TaskFailed, "Command exited with status 1"
+			end, why = fsmpb.TaskFailed, "Command exited with status 1"
 		}
 		b.report(task, end, why, -1)
 	}
@@ -72,7 +73,7 @@ func TestTheTimelineShowsTheBacklogOfANight(t *testing.T) {
 // Old drivers are forgotten, and the timeline says so.
 func TestTheTimelineSaysSinceWhenItIsComplete(t *testing.T) {
 	b := newBackend(t)
-	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 4, RetryWaitMaxS: 60, DedupWindow: 10})
+	b.apply(fsmpb.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 4, RetryWaitMaxS: 60, DedupWindow: 10})
 	ids := b.night(8, time.Hour)
 	oldest, _ := b.state.Driver(ids[3]) // one more, because it has failed
 	p := b.pages(testConfig())
@@ -89,15 +90,16 @@ func TestTheTimelineNoticesDeletedRuns(t *testing.T) {
 	b.night(1, time.Minute)
 	p := b.pages(testConfig())
 	assert.NotContains(t, getOK(t, p, "/timeline"), "incomplete")
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: "often", Cron: "* * * * *", Overlap: fsm.OverlapForbid, Keep: 2, Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1},
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "often", Cron: "* * * * *", Overlap: schedule.OverlapForbid, Keep: 2, Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1},
 	}})
 	s, _ := b.state.View().Schedule("often")
-	b.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, NextMs: testStart})
+	b.apply(fsmpb.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, NextMs: testStart})
 	for i := range int64(5) {
 		due := testStart + i*60_000
-		run := b.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, DueMs: due, RunMs: due, NextMs: due + 60_000})
-		b.report(b.launch(run.DriverId), fsm.TaskFinished, "", -1)
+		run := b.apply(fsmpb.NumberAdvanceSchedule,
+			&fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, DueMs: due, RunMs: due, NextMs: due + 60_000})
+		b.report(b.launch(run.DriverId), fsmpb.TaskFinished, "", -1)
 	}
 	assert.Contains(t, getOK(t, p, "/timeline"), "This timeline is incomplete.", "up to 3 deleted drivers",
 		"each schedule keeps only its latest runs")
@@ -129,10 +131,10 @@ func TestADriversHistoryIsSplitIntoSpans(t *testing.T) {
 	ended := func(n uint32, launched, started, ended int64, s fsm.TaskState) *fsm.Attempt {
 		return &fsm.Attempt{Number: n, LaunchedMs: launched, StartedMs: started, EndedMs: ended, Last: &fsm.Status{State: int32(s)}}
 	}
-	dropped := ended(1, 12, 0, 13, fsm.TaskLost)
+	dropped := ended(1, 12, 0, 13, fsmpb.TaskLost)
 	dropped.Dropped = true
 	reported := func(seconds float64) *fsm.Driver {
-		a := ended(0, 2000, 4000, 9000, fsm.TaskFinished)
+		a := ended(0, 2000, 4000, 9000, fsmpb.TaskFinished)
 		a.Last.Timestamp = seconds
 		return &fsm.Driver{State: fsm.DriverFinished, SubmittedMs: 1, FinishedMs: 9000, Attempts: []*fsm.Attempt{a}}
 	}
@@ -141,15 +143,17 @@ func TestADriversHistoryIsSplitIntoSpans(t *testing.T) {
 		"waited 1-2000 ran 2000-3000 ": reported(3), // before its start was recorded
 		"waited 1-4000 ran 4000-9000 ": reported(1), // the agent's clock is wrong
 
-		"waited 1-99 ":                         {State: fsm.DriverQueued, SubmittedMs: 1},
-		"waited 1-9 ":                          {State: fsm.DriverKilled, SubmittedMs: 1, FinishedMs: 9},
-		"failed 9-9 ":                          {State: fsm.DriverError, SubmittedMs: 1, FinishedMs: 9},
-		"waited 1-99 launching":                {State: fsm.DriverLaunching, SubmittedMs: 1, Attempts: []*fsm.Attempt{{LaunchedMs: 5}}},
-		"waited 1-3 ran 3-99 ":                 {State: fsm.DriverRunning, SubmittedMs: 1, Attempts: []*fsm.Attempt{{LaunchedMs: 2, StartedMs: 3}}},
-		"waited 1-3 failed 3-10 waited 10-99 ": {State: fsm.DriverRetrying, SubmittedMs: 1, Attempts: []*fsm.Attempt{ended(0, 2, 3, 10, fsm.TaskFailed), dropped}},
-		"waited 1-10 failed 10-10 ":            {State: fsm.DriverFailed, SubmittedMs: 1, FinishedMs: 10, Attempts: []*fsm.Attempt{ended(0, 2, 0, 10, fsm.TaskFailed)}},
+		"waited 1-99 ":          {State: fsm.DriverQueued, SubmittedMs: 1},
+		"waited 1-9 ":           {State: fsm.DriverKilled, SubmittedMs: 1, FinishedMs: 9},
+		"failed 9-9 ":           {State: fsm.DriverError, SubmittedMs: 1, FinishedMs: 9},
+		"waited 1-99 launching": {State: fsm.DriverLaunching, SubmittedMs: 1, Attempts: []*fsm.Attempt{{LaunchedMs: 5}}},
+		"waited 1-3 ran 3-99 ":  {State: fsm.DriverRunning, SubmittedMs: 1, Attempts: []*fsm.Attempt{{LaunchedMs: 2, StartedMs: 3}}},
+		"waited 1-3 failed 3-10 waited 10-99 ": {State: fsm.DriverRetrying, SubmittedMs: 1,
+			Attempts: []*fsm.Attempt{ended(0, 2, 3, 10, fsmpb.TaskFailed), dropped}},
+		"waited 1-10 failed 10-10 ": {State: fsm.DriverFailed, SubmittedMs: 1, FinishedMs: 10,
+			Attempts: []*fsm.Attempt{ended(0, 2, 0, 10, fsmpb.TaskFailed)}},
 		"waited 1-3 failed 3-10 waited 50-51 ran 51-60 ": {State: fsm.DriverFinished, SubmittedMs: 1, FinishedMs: 60, // others are forgotten
-			Attempts: []*fsm.Attempt{ended(0, 2, 3, 10, fsm.TaskFailed), ended(7, 50, 51, 60, fsm.TaskFinished)}},
+			Attempts: []*fsm.Attempt{ended(0, 2, 3, 10, fsmpb.TaskFailed), ended(7, 50, 51, 60, fsmpb.TaskFinished)}},
 	} {
 		got := ""
 		eachSpan(d, 99, func(what activity, from, to int64) { got += fmt.Sprintf("%s %d-%d ", what, from, to) })
@@ -211,8 +215,8 @@ func BenchmarkTimelineOf100000Drivers(b *testing.B) {
 		s.nowMs -= 900
 		if i%10 > 0 {
 			task := s.launch(id)
-			s.report(task, fsm.TaskRunning, "", -1)
-			s.report(task, fsm.TaskFinished, "", -1)
+			s.report(task, fsmpb.TaskRunning, "", -1)
+			s.report(task, fsmpb.TaskFinished, "", -1)
 			s.nowMs -= 2800
 		}
 	}
@@ -236,7 +240,7 @@ func TestTheTimelineIsInTheMenuAndHasAnAxis(t *testing.T) {
 }
 
 func TestAKilledAttemptIsNotAFailureOnTheTimeline(t *testing.T) {
-	for state, want := range map[fsm.TaskState]activity{fsm.TaskKilled: ran, fsm.TaskFailed: ranAndFailed} {
+	for state, want := range map[fsm.TaskState]activity{fsmpb.TaskKilled: ran, fsmpb.TaskFailed: ranAndFailed} {
 		last := &fsm.Status{State: int32(state), Timestamp: 9} // by an agent whose clock is ahead
 		a := &fsm.Attempt{LaunchedMs: 10, StartedMs: 20, EndedMs: 30, Last: last}
 		d := &fsm.Driver{State: fsm.DriverKilled, FinishedMs: 30, Attempts: []*fsm.Attempt{a}}

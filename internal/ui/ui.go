@@ -16,15 +16,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// Dispatcher provides the data for the pages. *dispatcher.Leader implements it
-// on every node, leader or not. Its methods are called concurrently.
+// Dispatcher provides the data for the pages, on every node, leader or not. Its methods are called concurrently.
 type Dispatcher interface {
 	// View returns the replicated state. With dispatcher.Stale, it neither waits nor fails.
 	View(ctx context.Context, c dispatcher.Consistency) (*fsm.View, error)
@@ -52,8 +51,6 @@ type Dispatcher interface {
 type Config struct {
 	// NodeID is the id of the node that serves the pages.
 	NodeID string
-	// Title is the title of the first page. Default: Spark's, "Spark Drivers for Mesos cluster".
-	Title string
 	// Version is the program's version, for the footer.
 	Version string
 	// RESTURL is the URL for submissions, shown in examples.
@@ -66,13 +63,10 @@ type Config struct {
 	// ProxyBaseURL is spark.mesos.proxy.baseURL, the URL of Mesos' web UI for
 	// browsers; empty disables links to sandboxes.
 	ProxyBaseURL string
-	// Actions shows buttons that kill and resubmit drivers, and control schedules.
-	// The server must handle these routes of package rest, relative to the first page.
+	// Actions shows buttons that kill and resubmit drivers, stop applications, and control schedules and queues.
+	// The server must handle the corresponding routes of package rest, relative to the first page.
 	// Behind rest.Server.GuardReads, visitors get only the buttons that they may use.
 	Actions bool
-	// AppAndQueueActions adds buttons to Actions that stop applications, and pause and resume queues. The server must
-	// then also handle DELETE v1/apps/{id} and POST v1/quotas.
-	AppAndQueueActions bool
 	// Applications provides the applications in client mode; nil if this node hosts none.
 	Applications Applications
 	// Agents lists the Mesos agents; nil hides their page.
@@ -101,7 +95,7 @@ func (c Config) Validate() error {
 	} {
 		if link.value != "" && !isWebURL(link.value) {
 			err := fmt.Errorf("%s: %q is not allowed: use an http:// or https:// URL", link.key, link.value)
-			errs = append(errs, setting.Blame(err, link.key))
+			errs = append(errs, console.BlameSettings(err, link.key))
 		}
 	}
 	return errors.Join(errs...)
@@ -123,7 +117,6 @@ func isWebURL(text string) bool {
 // withDefaults returns c with its defaults filled in, and without trailing slashes in the URLs that paths are appended
 // to.
 func (c Config) withDefaults() Config {
-	c.Title = cmp.Or(c.Title, "Spark Drivers for Mesos cluster")
 	c.Location = cmp.Or(c.Location, time.Local)
 	if c.Clock == nil {
 		c.Clock = time.Now
@@ -133,6 +126,9 @@ func (c Config) withDefaults() Config {
 	c.ProxyBaseURL = strings.TrimRight(c.ProxyBaseURL, "/")
 	return c
 }
+
+// defaultTitle is the title of the first page, as in Spark.
+const defaultTitle = "Spark Drivers for Mesos cluster"
 
 // Pages serves the web pages. It is safe for concurrent use.
 type Pages struct {

@@ -18,7 +18,7 @@ func (b *backend) aMonthOfWork() Config {
 			b.nowMs = time.Date(2026, 12, 1+day, 3*i, 0, 0, 0, time.UTC).UnixMilli()
 			task := b.launch(b.submitRaw(&fsmpb.SubmitDriver{Queue: queue, User: "ann", Cores: float64(60 - 10*i), MemMib: 1024}))
 			b.nowMs += int64(1+day*(i+1)%3)*time.Hour.Milliseconds() - 1000
-			b.report(task, fsm.TaskFinished, "", -1)
+			b.report(task, fsmpb.TaskFinished, "", -1)
 		}
 	}
 	b.nowMs = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC).UnixMilli()

@@ -78,7 +78,7 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 func TestALostFileIsReportedOnlyWhileAJobNeedsIt(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		s := c.store(0)
-		do := func(number fsm.Number, body proto.Message) (driverID string) {
+		do := func(number fsmpb.Number, body proto.Message) (driverID string) {
 			r := assert.Must(propose.WithRetry(c.Ctx(), s.cfg.Log, number, propose.Stamp(time.Now(), "", ""), body))
 			c.Applied()
 			assert.NoError(t, fsm.ResultError(r))
@@ -89,12 +89,12 @@ func TestALostFileIsReportedOnlyWhileAJobNeedsIt(t *testing.T) {
 			return strings.Contains(fmt.Sprint(s.Warnings("n1")), "no copy")
 		}
 		assert.NoError(t, c.put("ann", "hello"))
-		do(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
-		id := do(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, Files: []string{hashOf("hello")}})
+		do(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+		id := do(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, Files: []string{hashOf("hello")}})
 		time.Sleep(2 * time.Second)
 		c.lose("hello", 0, 1, 2)
 		assert.Equal(t, "whether it warns while the job waits", warns(), true)
-		do(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+		do(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 		assert.Equal(t, "whether it warns once the job has ended", warns(), false)
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -46,7 +46,7 @@ type disk struct {
 
 	// mu guards the maps below. It is also held while a file is renamed into place or deleted, so that the maps agree
 	// with the directory.
-	mu            longlock.Mutex
+	mu            syncutil.Mutex
 	incoming      map[*incoming]int64  // the files being written, with the bytes that each still needs
 	retainedUntil map[string]time.Time // by hash: until when a file stays even without a record
 	outdated      map[string]bool      // the files that are not encrypted with the current key

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -46,7 +46,7 @@ func (s *Store) Check(ctx context.Context, user string, sizes map[string]int64) 
 		}
 	}
 	if len(known) > 0 {
-		if err := s.propose(ctx, fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Renew: known}); err != nil {
+		if err := s.propose(ctx, fsmpb.NumberUpdateFiles, &fsmpb.UpdateFiles{Renew: known}); err != nil {
 			return nil, err
 		}
 		if v, err = s.linearizedView(ctx); err != nil { // some may have expired just before
@@ -91,7 +91,7 @@ func (s *Store) Put(ctx context.Context, user, hash string, size int64, r io.Rea
 		return err
 	}
 	// The state machine checks the limits again, because uploads on other nodes may have used them up since.
-	return explainLimit(s.propose(ctx, fsm.NumberAddFile, &fsmpb.AddFile{
+	return explainLimit(s.propose(ctx, fsmpb.NumberAddFile, &fsmpb.AddFile{
 		File: &fsmpb.File{Sha256: hash, User: user, Size: size}, UserLimit: s.cfg.Limits.User, ClusterLimit: s.cfg.Limits.Cluster,
 	}))
 }

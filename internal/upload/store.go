@@ -3,7 +3,7 @@
 // The files are too large for the replicated log, which has only their records (fsm.File). The node that receives a
 // file streams it to all members, and proposes its record once a majority has synced it (put.go). In the background,
 // each node makes its directory match the records: it fetches the files that it lacks, and deletes those that have no
-// record (maintain.go). The members talk to each other over the Raft port (peer.go).
+// record (repair_and_expiry.go). The members talk to each other over the Raft port (peer.go).
 package upload
 
 import (
@@ -20,8 +20,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -59,7 +60,7 @@ type Store struct {
 	disk    *disk
 	pending pendingUploads
 	health  atomic.Pointer[health] // the result of the latest countCopies; never nil
-	countMu longlock.Mutex         // serializes countCopies
+	countMu syncutil.Mutex         // serializes countCopies
 	// repairErr points to the first error of the latest repair pass, which is nil if the pass has succeeded.
 	repairErr atomic.Pointer[error]
 }
@@ -163,7 +164,7 @@ func (s *Store) linearizedView(ctx context.Context) (*fsm.View, error) {
 }
 
 // propose commits a command without an idempotency key, and returns a rejection as an error.
-func (s *Store) propose(ctx context.Context, n fsm.Number, body proto.Message) error {
+func (s *Store) propose(ctx context.Context, n fsmpb.Number, body proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	r, err := propose.WithRetry(ctx, s.cfg.Log, n, propose.Stamp(s.cfg.Clock(), "", ""), body)

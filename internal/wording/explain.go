@@ -31,8 +31,9 @@ var rulePhrases = map[string]string{
 }
 
 // Explain describes how many agents have room, and which rule holds back each of the others. fits is the number of
-// agents that pass all rules, and heldBack must be in the order in which the rules apply. largest describes the most
-// free resources on any one agent, and may be empty. If some agent fits, the text leaves out the rules and largest.
+// agents that pass all rules, and heldBack must be in the order in which the rules apply, with RuleOffer last. largest
+// describes the most free resources on any one agent, and may be empty. If some agent fits, the text leaves out the rules
+// and largest.
 func Explain(fits int, heldBack []api.HeldBack, largest string) api.Placement {
 	out := api.Placement{Agents: fits, Fits: fits, HeldBack: heldBack}
 	// Agents that have made no offer are mentioned separately, and are not part of the total.

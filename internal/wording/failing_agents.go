@@ -29,18 +29,28 @@ func AgentPause(a *api.PausedAgent) string {
 	return strings.TrimSuffix(text+": "+a.Note, ": ")
 }
 
-// AgentWarnings returns a warning for each of the first few failing and paused agents, and one for the rest of each.
-func AgentWarnings(c *api.Cluster) (warnings []string) {
-	for _, a := range c.FailingAgents[:min(len(c.FailingAgents), maxNamedAgents)] {
+// AgentWarnings returns the warnings about failing agents, and then those about paused ones.
+func AgentWarnings(c *api.Cluster) []string {
+	return append(FailingAgentWarnings(c.FailingAgents), PausedAgentWarnings(c.PausedAgents)...)
+}
+
+// FailingAgentWarnings returns a warning for each of the first few agents, and one for the rest.
+func FailingAgentWarnings(failing []api.FailingAgent) (warnings []string) {
+	for _, a := range failing[:min(len(failing), maxNamedAgents)] {
 		warnings = append(warnings, "agent "+cmp.Or(a.Host, a.ID)+": "+FailedLaunches(&a))
 	}
-	if n := len(c.FailingAgents); n > maxNamedAgents {
+	if n := len(failing); n > maxNamedAgents {
 		warnings = append(warnings, fmt.Sprintf("launches keep failing on %d agents in all; 'ha-dispatcher agents' lists them", n))
 	}
-	for _, a := range c.PausedAgents[:min(len(c.PausedAgents), maxNamedAgents)] {
+	return warnings
+}
+
+// PausedAgentWarnings is like FailingAgentWarnings, for paused agents.
+func PausedAgentWarnings(paused []api.PausedAgent) (warnings []string) {
+	for _, a := range paused[:min(len(paused), maxNamedAgents)] {
 		warnings = append(warnings, "agent "+cmp.Or(a.ID, a.Host)+": "+AgentPause(&a))
 	}
-	if n := len(c.PausedAgents); n > maxNamedAgents {
+	if n := len(paused); n > maxNamedAgents {
 		warnings = append(warnings, fmt.Sprintf("%d agents are paused in all; 'ha-dispatcher agents --excluded' lists them", n))
 	}
 	return warnings

@@ -26,7 +26,7 @@ func Count(n float64, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}
-	return strconv.FormatFloat(n, 'g', -1, 64) + " " + noun
+	return strconv.FormatFloat(n, 'g', 15, 64) + " " + noun
 }
 
 // Memory formats an amount of MiB. It uses GiB only if that is exact, so that rounding never makes something look as if
@@ -109,7 +109,7 @@ func Deadlock(d api.Deadlock) string {
 // StateDiffersAdvice tells an operator what to do about a node whose replicated state differs from the other nodes' state.
 const StateDiffersAdvice = `follow the runbook "Repair a node whose state differs"`
 
-// OtherJob says that a submission differs in the given parts from the job of id, the driver of its named run.
+// OtherJob says that a submission was not started, because its named run belongs to the driver id, whose job differs in parts.
 func OtherJob(id string, parts []string) string {
 	return "your job was not started, because this run belongs to " + id + ", whose job differs in: " + strings.Join(parts, ", ")
 }

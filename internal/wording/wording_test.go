@@ -6,6 +6,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+func TestCountWritesLargeNumbersInFull(t *testing.T) {
+	for n, want := range map[float64]string{1: "1 cpu", 0.5: "0.5 cpus", 1e6: "1000000 cpus", 1e300: "1e+300 cpus"} {
+		if got := Count(n, "cpu"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestSkippedRunsNameAQueueThatRefusesThem(t *testing.T) {
 	const released = "1 missed, 2 skipped because an earlier run was in progress"
 	for problem, want := range map[string]string{

@@ -22,7 +22,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/recordio"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -172,7 +172,7 @@ func send(t *testing.T, d *Client, task string, state mesos.TaskState) {
 // oldest returns the first update that the agent has accepted.
 func oldest(t *testing.T, d *Client) (s mesos.TaskStatus) {
 	t.Helper()
-	wait.Until(t, "an update was accepted", func() bool {
+	testutil.WaitUntil(t, "an update was accepted", func() bool {
 		d.outbox.mu.Lock()
 		defer d.outbox.mu.Unlock()
 		e := d.outbox.sent.Front()
@@ -194,11 +194,11 @@ func TestExecutorResubscribesWithUnacknowledgedUpdatesAndTasks(t *testing.T) {
 		s.events <- &executor.Event{Type: executor.Event_LAUNCH, Launch: &executor.Event_Launch{
 			Task: mesos.TaskInfo{TaskID: mesos.TaskID{Value: id}, Data: []byte("large")}}}
 	}
-	wait.Until(t, "the agent is known", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.unackedTasks) == 2 })
+	testutil.WaitUntil(t, "the agent is known", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.unackedTasks) == 2 })
 	send(t, d, "a", mesos.TASK_RUNNING)
 	send(t, d, "a", mesos.TASK_FINISHED)
 	send(t, d, "b", mesos.TASK_RUNNING)
-	wait.Until(t, "all are taken", func() bool { return len(a.taken()) == 3 })
+	testutil.WaitUntil(t, "all are taken", func() bool { return len(a.taken()) == 3 })
 	if got := fmt.Sprint(a.taken()); got != "[a TASK_RUNNING a TASK_FINISHED b TASK_RUNNING]" {
 		t.Errorf("the agent received %s, want [a TASK_RUNNING a TASK_FINISHED b TASK_RUNNING]", got)
 	}
@@ -211,7 +211,8 @@ func TestExecutorResubscribesWithUnacknowledgedUpdatesAndTasks(t *testing.T) {
 			first.GetSource(), first.AgentID.GetValue(), first.ExecutorID.GetValue())
 	}
 	s.ack(first.TaskID, first.UUID)
-	wait.Until(t, "the acknowledgement", func() bool { d.outbox.mu.Lock(); defer d.outbox.mu.Unlock(); return len(d.outbox.byUUID) == 2 })
+	testutil.WaitUntil(t, "the acknowledgement",
+		func() bool { d.outbox.mu.Lock(); defer d.outbox.mu.Unlock(); return len(d.outbox.byUUID) == 2 })
 	close(s.events)
 	s = receive(t, a.streams, "second subscription")
 	sub := s.call.Subscribe
@@ -252,7 +253,7 @@ func TestExecutorSendsUpdatesInOrder(t *testing.T) {
 		send(t, d, fmt.Sprint(i), mesos.TASK_RUNNING)
 		want = append(want, fmt.Sprint(i, " TASK_RUNNING"))
 	}
-	wait.Until(t, "all are taken", func() bool { return len(a.taken()) >= 10 })
+	testutil.WaitUntil(t, "all are taken", func() bool { return len(a.taken()) >= 10 })
 	if got := a.taken(); !slices.Equal(got, want) {
 		t.Errorf("the agent received %v, want %v", got, want)
 	}
@@ -263,7 +264,7 @@ func TestExecutorSendsAgainWhatIsNotAcknowledged(t *testing.T) {
 	d, _ := startExecutor(t, a, func(c *Config) { c.RetryInterval = 10 * time.Millisecond })
 	s := receive(t, a.streams, "subscription")
 	send(t, d, "a", mesos.TASK_RUNNING)
-	wait.Until(t, "it is sent thrice", func() bool { return len(a.taken()) >= 3 })
+	testutil.WaitUntil(t, "it is sent thrice", func() bool { return len(a.taken()) >= 3 })
 	status := oldest(t, d)
 	s.ack(status.TaskID, status.UUID)
 	if err := d.Flush(t.Context()); err != nil {
@@ -284,7 +285,7 @@ func TestExecutorUpdatesWaitForRoom(t *testing.T) {
 	}
 	waiting := make(chan error, 1)
 	go func() { waiting <- d.Update(context.Background(), statusOf("c", mesos.TASK_RUNNING)) }()
-	wait.Until(t, "two are taken", func() bool { return len(a.taken()) == 2 })
+	testutil.WaitUntil(t, "two are taken", func() bool { return len(a.taken()) == 2 })
 	status := oldest(t, d)
 	s.ack(status.TaskID, status.UUID)
 	if err := receive(t, waiting, "room"); err != nil {
@@ -412,7 +413,7 @@ func TestExecutorResendsPendingUpdatesDuringShutdown(t *testing.T) {
 	d, done := startExecutor(t, a, nil)
 	s := receive(t, a.streams, "subscription")
 	send(t, d, "a", mesos.TASK_KILLED)
-	wait.Until(t, "it is taken", func() bool { return len(a.taken()) == 1 })
+	testutil.WaitUntil(t, "it is taken", func() bool { return len(a.taken()) == 1 })
 	s.events <- &executor.Event{Type: executor.Event_SHUTDOWN}
 	close(s.events)
 	// An update is left: the executor tries again and is told to exit.
@@ -433,7 +434,7 @@ func TestExecutorSendsItsToken(t *testing.T) {
 	a := startAgent(t)
 	d, _ := startExecutor(t, a, func(c *Config) { c.Token = "secret" })
 	receive(t, a.streams, "subscription")
-	wait.Until(t, "a message is taken", func() bool { return d.Message(t.Context(), []byte("x")) == nil })
+	testutil.WaitUntil(t, "a message is taken", func() bool { return d.Message(t.Context(), []byte("x")) == nil })
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, h := range a.headers {
@@ -462,7 +463,7 @@ func TestExecutorFindsItsAgentAmongSeveralOnOnePort(t *testing.T) {
 	d, _ := startExecutor(t, a, func(c *Config) { *c = cfg })
 	receive(t, a.streams, "subscription")
 	send(t, d, "t", mesos.TASK_RUNNING)
-	wait.Until(t, "the update arrives", func() bool { return len(a.taken()) == 1 })
+	testutil.WaitUntil(t, "the update arrives", func() bool { return len(a.taken()) == 1 })
 }
 
 func TestExecutorConfigIsReadFromTheEnvironment(t *testing.T) {
@@ -543,7 +544,7 @@ func TestTaskGroupsFailAndEmptyEventsAreIgnored(t *testing.T) {
 	s.events <- &executor.Event{Type: executor.Event_LAUNCH_GROUP, LaunchGroup: &executor.Event_LaunchGroup{
 		TaskGroup: mesos.TaskGroupInfo{Tasks: []mesos.TaskInfo{{TaskID: mesos.TaskID{Value: "a"}}, {TaskID: mesos.TaskID{Value: "b"}}}},
 	}}
-	wait.Until(t, "two updates", func() bool { return len(a.taken()) == 2 })
+	testutil.WaitUntil(t, "two updates", func() bool { return len(a.taken()) == 2 })
 	assert.Elements(t, "the updates", a.taken(), []string{"a TASK_ERROR", "b TASK_ERROR"})
 }
 

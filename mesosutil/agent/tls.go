@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // This file derives the client's TLS configuration from the LIBPROCESS_SSL_* variables in the executor's environment.

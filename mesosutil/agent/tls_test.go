@@ -21,7 +21,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // pki issues certificates, all for one key, and writes them to a directory.
@@ -166,7 +166,7 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 				t.Errorf("%q: subscribed, want %q", c.variables, c.failure)
 			}
 			send(t, d, "t", mesos.TASK_RUNNING)
-			wait.Until(t, "the update", func() bool { return slices.Contains(a.taken(), "t TASK_RUNNING") })
+			testutil.WaitUntil(t, "the update", func() bool { return slices.Contains(a.taken(), "t TASK_RUNNING") })
 		}
 	}
 

@@ -11,13 +11,13 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"go.uber.org/goleak"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, testutil.IgnoreClosing) }
 
 // launch starts a framework that runs a task with the id "task" on the first offer.
 func launch(t *testing.T, m *mesostest.Mesos) {
@@ -59,7 +59,7 @@ func launch(t *testing.T, m *mesostest.Mesos) {
 func only(t *testing.T, m *mesostest.Mesos, state mesos.TaskState) mesostest.Task {
 	t.Helper()
 	var tasks []mesostest.Task
-	wait.Until(t, "a task in "+state.String(), func() bool { tasks = m.Tasks(state); return len(tasks) == 1 })
+	testutil.WaitUntil(t, "a task in "+state.String(), func() bool { tasks = m.Tasks(state); return len(tasks) == 1 })
 	return tasks[0]
 }
 
@@ -84,7 +84,7 @@ func TestALostAgentReturnsWithItsTask(t *testing.T) {
 	launch(t, m)
 	task := only(t, m, mesos.TASK_RUNNING)
 	m.LoseAgent(task.AgentID)
-	wait.Until(t, "no running task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 0 })
+	testutil.WaitUntil(t, "no running task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 0 })
 	m.ReturnAgent(task.AgentID)
 	if back := only(t, m, mesos.TASK_RUNNING); back != task {
 		t.Errorf("%v came back as %v", task, back)

@@ -15,7 +15,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler/calls"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
@@ -277,7 +277,7 @@ func (c *Client) finishCall(ctx context.Context, s *subscription, call *schedule
 // post sends call with the stream ID of s, so that the master rejects the call if another subscription has begun since.
 // Every error is a *mesosutil.CallError.
 func (c *Client) post(ctx context.Context, s *subscription, call *scheduler.Call) error {
-	defer progress.Await(ctx)() // a slow master is no reason to replace the caller's leader
+	defer syncutil.Await(ctx)() // a slow master is no reason to replace the caller's leader
 	ctx, cancel := context.WithTimeout(ctx, mesossize.Timeout(c.cfg.CallTimeout, call.Size()))
 	defer cancel()
 	defer context.AfterFunc(s.runCtx, cancel)()

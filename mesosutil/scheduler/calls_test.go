@@ -15,9 +15,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -171,7 +171,7 @@ func TestACallToADeadMasterReturnsErrMasterGone(t *testing.T) {
 	m := startMaster(t)
 	d, _ := subscribed(t, m, nil)
 	d.mu.Lock()
-	d.current.endpoint = "http://" + port.Addr(t) + schedulerPath // the stream has not noticed yet
+	d.current.endpoint = "http://" + netutil.ReserveAddr(t) + schedulerPath // the stream has not noticed yet
 	d.mu.Unlock()
 	if err := d.Revive(bg); !errors.Is(err, mesosutil.ErrMasterGone) {
 		t.Fatalf("Revive = %v, want ErrMasterGone", err)
@@ -280,7 +280,7 @@ func TestTeardownCompletesIfTheStreamEndsFirst(t *testing.T) {
 			d, s := subscribed(t, m, nil)
 			m.script(nil, func(w http.ResponseWriter, _ *scheduler.Call) bool {
 				close(s.cut)
-				wait.Until(t, "the client sees the end", func() bool { return !d.Status().Subscribed })
+				testutil.WaitUntil(t, "the client sees the end", func() bool { return !d.Status().Subscribed })
 				answer(status, "")(w)
 				return true
 			})
@@ -317,7 +317,7 @@ func TestTeardownDoesNotWaitForAReader(t *testing.T) {
 	m := startMaster(t)
 	d, s := subscribed(t, m, func(c *Config) { c.Buffer = 1 })
 	s.send(offersEvent("1"), offersEvent("2"), offersEvent("3"))
-	wait.Until(t, "the driver is blocked", func() bool { return len(d.events) == 1 })
+	testutil.WaitUntil(t, "the driver is blocked", func() bool { return len(d.events) == 1 })
 	assert.NoError(t, d.Teardown(bg))
 	assert.NoError(t, receive(t, d.done, "the end of Run"))
 }

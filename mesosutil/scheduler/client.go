@@ -13,9 +13,9 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
@@ -37,7 +37,7 @@ type Client struct {
 	// active subscription, so it cannot race with the Wait in stop.
 	inFlight sync.WaitGroup
 	// teardownMu is held for the whole of Teardown, so that Run can wait for its outcome. It is acquired before mu.
-	teardownMu longlock.Mutex
+	teardownMu syncutil.Mutex
 
 	// mu guards the fields below, and the offers of each subscription.
 	mu             sync.Mutex
@@ -173,7 +173,7 @@ func (c *Client) shouldStop(ctx context.Context, err error) (done bool, result e
 	c.mu.Lock()
 	teardown := c.teardown
 	c.mu.Unlock()
-	removalWanted := teardown == teardownSent || frameworklist.IsForTeardown(ctx)
+	removalWanted := teardown == teardownSent || mesosapi.IsForTeardown(ctx)
 	switch {
 	case teardown == teardownDone:
 		return true, nil

@@ -19,10 +19,9 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -132,7 +131,7 @@ func TestFindsTheLeadingMaster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			leader, standby := startMaster(t), startMaster(t)
 			standby.script(func(w http.ResponseWriter, _ *http.Request) bool { reply(w, leader.host()); return true }, nil)
-			d := startDriver(t, strings.Join([]string{port.Addr(t), standby.host(), leader.host()}, ","), nil)
+			d := startDriver(t, strings.Join([]string{netutil.ReserveAddr(t), standby.host(), leader.host()}, ","), nil)
 			leader.next(t).send(subscribedEvent("fw", time.Hour))
 			if got := expect[EventSubscribed](d).MasterURL; got != leader.URL {
 				t.Fatalf("subscribed at %s, want %s", got, leader.URL)
@@ -160,7 +159,7 @@ func TestWaitsForALeadingMaster(t *testing.T) {
 				return true
 			}, nil)
 			d := startDriver(t, m.host(), nil)
-			wait.Until(t, "ErrNoLeadingMaster", func() bool { return errors.Is(d.Status().Err, ErrNoLeadingMaster) })
+			testutil.WaitUntil(t, "ErrNoLeadingMaster", func() bool { return errors.Is(d.Status().Err, ErrNoLeadingMaster) })
 			leads.Store(true)
 			m.next(t).send(subscribedEvent("fw", time.Hour))
 			expect[EventSubscribed](d) // no EventDisconnected before the first subscription
@@ -210,7 +209,7 @@ func receiveClosed(t *testing.T, c <-chan struct{}) {
 func TestCredentialsAreSentAsBasicAuthentication(t *testing.T) {
 	const secret = "s3cret-word"
 	m := startMaster(t)
-	var logs logbuffer.Buffer
+	var logs testutil.LogBuffer
 	creds, err := mesosutil.NewCredentials("spark", secret)
 	assert.NoError(t, err)
 	d, s := subscribed(t, m, func(c *Config) {
@@ -255,7 +254,7 @@ func TestHTTPSIsNeverDowngradedWithCredentials(t *testing.T) {
 	}, nil)
 	close(s.cut)
 	expect[EventDisconnected](d)
-	wait.Until(t, "refusal to leave https", func() bool {
+	testutil.WaitUntil(t, "refusal to leave https", func() bool {
 		err := d.Status().Err
 		return err != nil && strings.Contains(err.Error(), "in the clear")
 	})

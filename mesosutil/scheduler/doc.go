@@ -39,8 +39,7 @@
 // controller) is not used, because it holds one mutex during SUBSCRIBE and all redirects, omits
 // the framework id if the failover timeout is zero, ignores missing heartbeats, retries without
 // jitter, subscribes again after "Framework failed over", and sends calls on whatever stream is
-// current. Its RecordIO reader is limited to 4 MiB and panics on a length of 2⁶³. The
-// replacement is in this package and in mesosutil/internal/wire.
+// current. Its RecordIO reader is limited to 4 MiB and panics on a length of 2⁶³.
 //
 // The client does not use HTTP proxies from the environment.
 package scheduler

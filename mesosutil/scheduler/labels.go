@@ -12,11 +12,11 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
-// Before each attempt to subscribe, the client runs the frameworklist.Hook in Run's context, if there is one. The hook
+// Before each attempt to subscribe, the client runs the mesosapi.Hook in Run's context, if there is one. The hook
 // may read what the master knows about frameworks, and returns labels to subscribe with. The engine uses this to find
 // out which cluster owns a framework. This file runs the hook, and implements its reads.
 
@@ -30,28 +30,28 @@ const maxRefusalDelay = time.Second
 var errBusy = errors.New("the master is busy or down")
 
 // labelsFromHook runs the context's hook, if there is one, and returns the labels for a subscription at endpoint.
-func (c *Client) labelsFromHook(ctx context.Context, endpoint string) ([]frameworklist.Label, error) {
-	hook := frameworklist.HookOf(ctx)
+func (c *Client) labelsFromHook(ctx context.Context, endpoint string) ([]mesosapi.Label, error) {
+	hook := mesosapi.HookOf(ctx)
 	if hook == nil {
 		return nil, nil
 	}
-	return hook(ctx, frameworklist.Master{URL: baseURL(endpoint), Call: c.readJSON, IsAsking: c.asking.Load})
+	return hook(ctx, mesosapi.Master{URL: baseURL(endpoint), Call: c.readJSON, IsAsking: c.asking.Load})
 }
 
 // addLabels appends labels to those that info already has.
-func addLabels(info *mesos.FrameworkInfo, labels []frameworklist.Label) {
+func addLabels(info *mesos.FrameworkInfo, labels []mesosapi.Label) {
 	for _, l := range labels {
 		info.Labels = &mesos.Labels{Labels: append(info.Labels.GetLabels(), mesos.Label{Key: l.Key, Value: &l.Value})}
 	}
 }
 
-// readJSON implements frameworklist.Master.Call: it requests path from the leading master, starting at the base URL
+// readJSON implements mesosapi.Master.Call: it requests path from the leading master, starting at the base URL
 // master, and decodes the JSON response. A master answers nothing else while it lists its frameworks, and asking again
-// would only add to its work. So readJSON first checks that the master is not silent, and then waits until ctx ends.
+// would only add to its work. So readJSON first checks that the master is not silent, and then waits for the response until ctx ends.
 //
 // A proxy may pass on only the scheduler API, and the caller must be able to tell that from an outage. So if the
 // request fails although the scheduler API responds, readJSON tries once more. If the same happens again, the error
-// wraps frameworklist.ErrTemporarilyHidden, or ErrUnanswered if something has given up on a slow master.
+// wraps mesosapi.ErrFrameworkTemporarilyHidden, or ErrUnanswered if something has given up on a slow master.
 func (c *Client) readJSON(ctx context.Context, master, path string, body []byte, into any) error {
 	ping := func(timeout time.Duration) error {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -67,7 +67,7 @@ func (c *Client) readJSON(ctx context.Context, master, path string, body []byte,
 	// The timeout is short, because a master that has just failed must not delay the attempt at the next one for long.
 	isUp := func() bool { return isFromLeader(ping(time.Second / 2)) }
 	err := c.readJSONOnce(ctx, master, path, body, into)
-	if err == nil || errors.Is(err, frameworklist.ErrHidden) || !isUp() {
+	if err == nil || errors.Is(err, mesosapi.ErrFrameworkHidden) || !isUp() {
 		return err
 	}
 	began := time.Now()
@@ -75,10 +75,10 @@ func (c *Client) readJSON(ctx context.Context, master, path string, body []byte,
 	switch took := time.Since(began); {
 	case err == nil, !isUp():
 		return err
-	case errors.Is(err, errBusy), took > maxRefusalDelay && !errors.Is(err, frameworklist.ErrHidden):
-		return fmt.Errorf("%w: %w", frameworklist.ErrUnanswered, err)
+	case errors.Is(err, errBusy), took > maxRefusalDelay && !errors.Is(err, mesosapi.ErrFrameworkHidden):
+		return fmt.Errorf("%w: %w", mesosapi.ErrUnanswered, err)
 	}
-	return fmt.Errorf("%w: %w", frameworklist.ErrTemporarilyHidden, err)
+	return fmt.Errorf("%w: %w", mesosapi.ErrFrameworkTemporarilyHidden, err)
 }
 
 // readJSONOnce makes one attempt for readJSON, and follows redirects.
@@ -94,7 +94,7 @@ func (c *Client) readJSONOnce(ctx context.Context, master, path string, body []b
 }
 
 // readJSONAt sends one request to the URL target. It either decodes the response, or returns the endpoint to which the
-// master redirects. The error wraps frameworklist.ErrHidden if the response shows that a retry would not help.
+// master redirects. The error wraps mesosapi.ErrFrameworkHidden if the response shows that a retry would not help.
 func (c *Client) readJSONAt(ctx context.Context, target string, reqBody []byte, into any) (next string, _ error) {
 	method := http.MethodGet
 	if reqBody != nil {
@@ -123,14 +123,14 @@ func (c *Client) readJSONAt(ctx context.Context, target string, reqBody []byte, 
 	case http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable:
 		return "", errorFromResponse(resp)
 	default:
-		return "", fmt.Errorf("%w (HTTP %d): %s", frameworklist.ErrHidden, resp.StatusCode, wire.ErrorText(resp.Body))
+		return "", fmt.Errorf("%w (HTTP %d): %s", mesosapi.ErrFrameworkHidden, resp.StatusCode, wire.ErrorText(resp.Body))
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxListBytes))
 	if err != nil {
 		return "", err
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return "", fmt.Errorf("%w: %w", frameworklist.ErrHidden, err)
+		return "", fmt.Errorf("%w: %w", mesosapi.ErrFrameworkHidden, err)
 	}
 	return "", nil
 }

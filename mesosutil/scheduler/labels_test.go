@@ -16,7 +16,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -46,10 +46,10 @@ func TestOnlyAFinalAnswerHidesTheFrameworks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err := frameworklist.Master{URL: first.URL, Call: d.readJSON}.FromList(t.Context(), "fw")
+		all, err := mesosapi.Master{URL: first.URL, Call: d.readJSON}.FromList(t.Context(), "fw")
 		d.stop()
 		if all.Connected != (want == "listed") || (err == nil) != (want == "listed") ||
-			errors.Is(err, frameworklist.ErrHidden) != (want == "hidden") {
+			errors.Is(err, mesosapi.ErrFrameworkHidden) != (want == "hidden") {
 			t.Errorf("status %d gives %v and %v, want %s", status, all, err, want)
 		}
 	}
@@ -57,7 +57,7 @@ func TestOnlyAFinalAnswerHidesTheFrameworks(t *testing.T) {
 
 func TestAProgramKeepsItsOwnLabels(t *testing.T) {
 	info := &mesos.FrameworkInfo{Labels: &mesos.Labels{Labels: []mesos.Label{{Key: "own"}}}}
-	addLabels(info, []frameworklist.Label{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}})
+	addLabels(info, []mesosapi.Label{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}})
 	if got := info.Labels.Format(); got != "own,a=1,b=2" {
 		t.Errorf("the labels are %s", got)
 	}
@@ -70,8 +70,8 @@ func TestTheGateOverrulesWhatTheHookHasFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hook := func(context.Context, frameworklist.Master) ([]frameworklist.Label, error) { return nil, rival }
-	if err := d.Run(frameworklist.WithHook(t.Context(), hook)); !errors.Is(err, wrongMesos) || errors.Is(err, rival) {
+	hook := func(context.Context, mesosapi.Master) ([]mesosapi.Label, error) { return nil, rival }
+	if err := d.Run(mesosapi.WithHook(t.Context(), hook)); !errors.Is(err, wrongMesos) || errors.Is(err, rival) {
 		t.Errorf("Run = %v, want only the gate's error", err)
 	}
 }
@@ -122,12 +122,12 @@ func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
 			}
 			defer d.stop()
 			began := time.Now()
-			_, err = frameworklist.Master{URL: "http://master:5050", Call: d.readJSON}.FromDetails(t.Context(), "fw")
+			_, err = mesosapi.Master{URL: "http://master:5050", Call: d.readJSON}.FromDetails(t.Context(), "fw")
 			took := time.Since(began)
 			if (err == nil) != tc.listed {
 				t.Errorf("%s: got the error %v, want one: %t", name, err, !tc.listed)
 			}
-			if errors.Is(err, frameworklist.ErrHidden) || errors.Is(err, frameworklist.ErrUnanswered) {
+			if errors.Is(err, mesosapi.ErrFrameworkHidden) || errors.Is(err, mesosapi.ErrUnanswered) {
 				t.Errorf("%s: got the error %v, want that of an outage", name, err)
 			}
 			assert.Equal(t, name+": the time that it took", took, tc.took)
@@ -175,20 +175,20 @@ func TestASlowMasterIsAskedOnceAndDoesNotCountAsRefusing(t *testing.T) {
 		took      time.Duration
 	}{
 		"it answers late":          {&slowMaster{delay: time.Minute, status: 200}, nil, 1, time.Minute},
-		"it refuses late":          {&slowMaster{delay: time.Minute, status: 403}, frameworklist.ErrHidden, 1, time.Minute},
-		"a proxy times out":        {&slowMaster{delay: time.Second, status: 504}, frameworklist.ErrUnanswered, 2, 2 * time.Second},
-		"a proxy limits the rate":  {&slowMaster{status: 429}, frameworklist.ErrUnanswered, 2, 0},
-		"a proxy hangs up late":    {&slowMaster{delay: 5 * time.Second}, frameworklist.ErrUnanswered, 2, 10 * time.Second},
-		"a proxy fails late":       {&slowMaster{delay: 5 * time.Second, status: 500}, frameworklist.ErrUnanswered, 2, 10 * time.Second},
+		"it refuses late":          {&slowMaster{delay: time.Minute, status: 403}, mesosapi.ErrFrameworkHidden, 1, time.Minute},
+		"a proxy times out":        {&slowMaster{delay: time.Second, status: 504}, mesosapi.ErrUnanswered, 2, 2 * time.Second},
+		"a proxy limits the rate":  {&slowMaster{status: 429}, mesosapi.ErrUnanswered, 2, 0},
+		"a proxy hangs up late":    {&slowMaster{delay: 5 * time.Second}, mesosapi.ErrUnanswered, 2, 10 * time.Second},
+		"a proxy fails late":       {&slowMaster{delay: 5 * time.Second, status: 500}, mesosapi.ErrUnanswered, 2, 10 * time.Second},
 		"it blocks while it lists": {&slowMaster{delay: time.Minute, status: 200, blocks: true}, nil, 1, time.Minute},
-		"a proxy hangs up":         {&slowMaster{}, frameworklist.ErrTemporarilyHidden, 2, 0},
+		"a proxy hangs up":         {&slowMaster{}, mesosapi.ErrFrameworkTemporarilyHidden, 2, 0},
 		"it is silent":             {&slowMaster{silent: true}, context.DeadlineExceeded, 0, 10 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := assert.Must(New(Config{Master: "master:5050", Framework: &mesos.FrameworkInfo{Name: "f"}, Dialer: tc.master}))
 			defer d.stop()
 			began := time.Now()
-			_, err := frameworklist.Master{URL: "http://master:5050", Call: d.readJSON}.FromDetails(t.Context(), "fw")
+			_, err := mesosapi.Master{URL: "http://master:5050", Call: d.readJSON}.FromDetails(t.Context(), "fw")
 			assert.ErrorIs(t, name, err, tc.want)
 			assert.Equal(t, name+": the number of questions", tc.master.questions.Load(), tc.questions)
 			assert.Equal(t, name+": the time that it took", time.Since(began), tc.took)

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
@@ -33,7 +33,7 @@ func Reach(ctx context.Context, c Config) error {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DialContext: dial.ContextFunc(c.Dialer, net.Dialer{}), TLSClientConfig: mesostls.Compatible(c.TLS),
+		DialContext: netutil.DialFunc(c.Dialer, net.Dialer{}), TLSClientConfig: certs.ForMesos(c.TLS),
 		DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
 	}}
 	urls := masterClient{scheme: scheme} // only builds URLs, so it needs no transport

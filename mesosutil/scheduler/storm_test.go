@@ -10,7 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -36,16 +36,16 @@ func TestClientKeepsItsGuaranteesUnderRepeatedFaults(t *testing.T) {
 			m.CutStreams()
 		case 1:
 			m.Silence(true)
-			wait.Until(t, "the client notices the silence", func() bool { return subscriptions.Load() > before || !d.Status().Subscribed })
+			testutil.WaitUntil(t, "the client notices the silence", func() bool { return subscriptions.Load() > before || !d.Status().Subscribed })
 			m.Silence(false)
 		case 2:
 			assert.NoError(t, m.FailoverMaster(t.Context()))
 		}
-		wait.Until(t, "the driver is back", func() bool { return subscriptions.Load() > before })
+		testutil.WaitUntil(t, "the driver is back", func() bool { return subscriptions.Load() > before })
 	}
 	// Offers arrive again: none were lost in the storm.
 	before := offers.Load()
-	wait.Until(t, "new offers", func() bool { _ = d.Revive(bg); return offers.Load() > before })
+	testutil.WaitUntil(t, "new offers", func() bool { _ = d.Revive(bg); return offers.Load() > before })
 	close(stop)
 	wg.Wait()
 }

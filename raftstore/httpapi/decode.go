@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
@@ -111,10 +113,39 @@ func decodeAny(data []byte, into *any) error {
 	if err := decoder.Decode(&exact); err != nil {
 		return err
 	}
+	exact = withFloats(exact)
 	if _, err := roundtrip.CodecFor(reflect.TypeFor[any]()).EncodeMessage(&exact); err != nil {
 		return err
 	}
 	return json.Unmarshal(data, into)
+}
+
+// withFloats replaces each json.Number in decoded JSON that is a float64 printed with more digits than it needs, as 0.10000000000000001
+// is 0.1. It leaves integers alone, because a long one may be an ID, which must come back with the same digits.
+func withFloats(tree any) any {
+	switch v := tree.(type) {
+	case map[string]any:
+		for name, member := range v {
+			v[name] = withFloats(member)
+		}
+	case []any:
+		for i, element := range v {
+			v[i] = withFloats(element)
+		}
+	case json.Number:
+		f, err := v.Float64()
+		digits := significantDigits(v.String())
+		if err == nil && strings.ContainsAny(v.String(), ".eE") && digits == significantDigits(strconv.FormatFloat(f, 'e', len(digits)-1, 64)) {
+			return f
+		}
+	}
+	return tree
+}
+
+// significantDigits returns the digits of a number without its exponent, and without zeros at either end.
+func significantDigits(number string) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
+	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
 }
 
 // decodeMapStrictly decodes an ordered map entry by entry, so that the options apply within it, which they would not

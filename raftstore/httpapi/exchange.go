@@ -43,6 +43,7 @@ type exchange struct {
 	body      []byte           // nil until it has been read
 	args      any              // a pointer to the decoded and checked arguments
 	cursor    string           // the cursor of a watch's latest line; empty until the stream has begun
+	custom    bool             // a function of Handle has the request
 	errorCode string           // of the failure that was sent, if any
 }
 
@@ -51,7 +52,7 @@ type exchange struct {
 func (x *exchange) observe(began time.Time) {
 	prepares := x.errorCode == httpwire.TypesNeeded.Code || (x.errorCode == "" && (x.describesTypes() || x.r.Method == http.MethodGet))
 	if route := x.routes[strings.TrimPrefix(x.r.URL.Path, "/")]; route != nil && !prepares {
-		x.node.ObserveRoute(route.name, time.Since(began), x.errorCode)
+		x.node.Machine.Usage.ObserveRoute(route.name, time.Since(began), x.errorCode)
 	}
 }
 
@@ -69,6 +70,9 @@ func (x *exchange) run() (err error) {
 	}
 	if x.caller, err = x.identify(); err != nil {
 		return err
+	}
+	if x.isCustom() {
+		return x.serveCustom()
 	}
 	if x.route, err = x.findRoute(); err != nil {
 		return err
@@ -124,7 +128,7 @@ func (x *exchange) client() httplimit.Client {
 func (x *exchange) refuse(what, option string) error {
 	x.refusals.Do(func() {
 		x.node.Logger.Warn("httpapi: refusing requests at a limit; if this load is normal, raise it", "limit", "Options."+option,
-			"route", x.route.name, "address", x.r.RemoteAddr)
+			"path", x.r.URL.Path, "address", x.r.RemoteAddr)
 	})
 	return httpwire.Unavailable.Errorf("the node has too many %s, in total or from this client; try again shortly", what)
 }
@@ -228,11 +232,15 @@ func (x *exchange) readBody() ([]byte, error) {
 	return body, nil
 }
 
-// checkedArgs decodes the arguments from x.body, passes them to the route's checks, and returns a pointer to them.
+// checkedArgs decodes the arguments from x.body, adds the caller, passes them to the route's checks, and returns a pointer
+// to them.
 func (x *exchange) checkedArgs() (any, error) {
 	args, err := x.route.decode(x.body)
 	if err != nil {
 		return nil, httpwire.InvalidRequest.Errorf("the body is not valid for %q: %.500s", x.route.name, err)
+	}
+	if err := x.setCaller(args); err != nil {
+		return nil, err
 	}
 	if err := x.route.runChecks(x.r.Context(), x.caller, args); err != nil {
 		return nil, accessFailure(httpwire.Denied, err)
@@ -243,7 +251,7 @@ func (x *exchange) checkedArgs() (any, error) {
 // programFailure converts an error of one of the program's functions. It includes the texts of the wrapped errors, so
 // that errors.Is can match them in the client.
 func programFailure(class httpwire.Class, err error) *httpwire.Failure {
-	return &httpwire.Failure{Text: err.Error(), Class: class, Causes: typed.CausesOf(err)}
+	return class.FromProgram(err, typed.CausesOf(err))
 }
 
 // accessFailure converts an error of Options.Caller or of a Check. It has the given class, unless the error asks for
@@ -264,7 +272,7 @@ func (h *handler) failureOf(err error) *httpwire.Failure {
 		return f
 	}
 	if e, ok := errors.AsType[*raftstore.CommandError](err); ok {
-		return &httpwire.Failure{Text: e.Text, Class: httpwire.Rejected, Causes: h.node.CausesOf(e)}
+		return httpwire.Rejected.FromProgram(e, h.node.CausesOf(e))
 	}
 	return httpwire.ClassOf(err).FromError(err)
 }

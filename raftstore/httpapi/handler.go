@@ -29,7 +29,7 @@ import (
 type Options struct {
 	// Caller returns the name of whoever has sent a request, or an error to refuse it with status 401. It may authenticate the
 	// request itself, or return what your middleware has found. It must not read the body. Each caller has its own idempotency keys.
-	// Caller is required; to serve everyone, use Anyone.
+	// Arguments that embed remote.Authenticated get the name. NewHandler requires a Caller; to serve everyone, use Anyone.
 	Caller func(*http.Request) (string, error)
 	// MaxBodyBytes limits the size of a request's body. The default is 1 MiB.
 	MaxBodyBytes int64
@@ -51,14 +51,15 @@ func Anyone(*http.Request) (string, error) { return "", nil }
 
 // Check decides whether a caller may use a route with these arguments, and may change them. It must do so alike for every retry.
 // An error refuses the request with status 403. For 400 or 503, wrap remote.ErrInvalidRequest or remote.ErrUnavailable.
-// Those also work in Options.Caller.
+// For another status, return a remote.Refusal. All of those also work in Options.Caller.
 type Check[A any] = func(ctx context.Context, caller string, args *A) error
 
-// Route is a named endpoint for NewHandler to serve. Create one with Kind, Query or Watch.
+// Route is a named endpoint for NewHandler to serve. Create one with Kind, Query, Watch or Handle.
 type Route struct {
-	name, typ  string       // typ is httpwire.RouteKind, RouteQuery or RouteWatch
-	argsType   reflect.Type // the type of the route's arguments
-	resultType reflect.Type // the type of its results or events
+	name, typ   string       // typ is httpwire.RouteKind, RouteQuery or RouteWatch
+	argsType    reflect.Type // the type of the route's arguments
+	resultType  reflect.Type // the type of its results or events
+	callerIndex []int        // the field of the arguments that gets the caller, or nil; see findCaller
 	// types is the route's schema, or nil if no client can be outdated, because its types have no conversions.
 	types         *schema.Schema
 	acceptedTypes []string // the IDs in a httpwire.TypesHeader that need no description
@@ -69,6 +70,8 @@ type Route struct {
 	// serve handles a request whose arguments have been decoded and checked. If it returns an error, the handler
 	// responds with that.
 	serve func(*exchange) error
+	// custom is set in a route of Handle, which has nothing else but its pattern as the name.
+	custom http.HandlerFunc
 }
 
 // newRoute returns a route without its validate and serve functions. It erases the type parameters, so that routes of
@@ -94,10 +97,11 @@ type change = raftstore.Change[raftstore.Command, any]
 // state through functions.
 type handler struct {
 	Options
-	node      *inside.Node
-	stateType reflect.Type // the program's state type
-	watch     func(ctx context.Context, after uint64, topics ...string) iter.Seq2[change, error]
-	routes    map[string]*Route // by name; not changed after NewHandler
+	node         *inside.Node
+	stateType    reflect.Type // the program's state type
+	watch        func(ctx context.Context, after uint64, topics ...string) iter.Seq2[change, error]
+	routes       map[string]*Route // by name; not changed after NewHandler
+	customRoutes http.ServeMux     // the routes of Handle
 
 	bodyMemory, inFlight, watchers *httplimit.Limiter // for Options.MaxMemory, MaxInFlight and MaxWatchers
 	watchMemory                    *httplimit.Limiter // apart from bodyMemory, because a watch may last for days
@@ -139,6 +143,9 @@ func (h *handler) configure(routes []Route) error {
 	h.refusals.Interval = time.Minute
 	h.routes = map[string]*Route{}
 	for _, r := range routes {
+		if r.custom != nil {
+			continue
+		}
 		if err := httpwire.CheckRouteName(r.name); err != nil {
 			return err
 		}
@@ -146,11 +153,19 @@ func (h *handler) configure(routes []Route) error {
 			return fmt.Errorf("cannot serve %q: %w", r.name, err)
 		}
 	}
+	for _, r := range routes {
+		if r.custom == nil {
+			continue
+		}
+		if err := h.addCustom(&r); err != nil {
+			return fmt.Errorf("cannot serve %q: %w", r.name, err)
+		}
+	}
 	return nil
 }
 
 // add checks a route against the node, and registers it.
-func (h *handler) add(r *Route) error {
+func (h *handler) add(r *Route) (err error) {
 	if h.routes[r.name] != nil {
 		return errors.New("another route has that name")
 	}
@@ -162,6 +177,10 @@ func (h *handler) add(r *Route) error {
 	if r.typ != httpwire.RouteKind && hasTimestamps(r.argsType) {
 		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
 	}
+	if r.callerIndex, err = findCaller(r.argsType); err != nil {
+		return err
+	}
+	h.node.Machine.Usage.AddRoute(r.name)
 	r.types, r.acceptedTypes = h.describeTypes(r.argsType, r.resultType)
 	h.routes[r.name] = r
 	return r.validate(h)
@@ -188,6 +207,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer x.observe(time.Now())
 	defer x.memory.Release()
 	defer func() {
+		if x.custom {
+			return // the response may have begun, so net/http must break the connection
+		}
 		if cause := recover(); cause != nil {
 			h.node.Logger.Error("httpapi: a request panicked", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))
 			x.fail(httpwire.Internal.Errorf("the request panicked; see the log of node %s", h.node.ID))

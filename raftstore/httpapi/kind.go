@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
@@ -35,7 +35,7 @@ func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], che
 			return err
 		}
 		result, _ := untyped.(R) // R may be an interface, and nil
-		data, err := json.Marshal(&result)
+		data, err := roundtrip.Marshal(&result)
 		if err != nil {
 			return fmt.Errorf("%w: %w", raftstore.ErrResultLost, err)
 		}
@@ -47,7 +47,7 @@ func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], che
 
 // validateKind returns an error unless the node can execute commands of this kind.
 func (h *handler) validateKind(kind *typed.Kind) error {
-	if !slices.Contains(h.node.Kinds, kind) {
+	if !slices.Contains(h.node.Machine.Program().Kinds, kind) {
 		return errors.New("its kind was not registered with this node's Kinds before the node started")
 	}
 	return nil
@@ -89,7 +89,7 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 		return "", httpwire.ErrInvalidKeyMark
 	}
 	// This node may only be lagging, so bring it up to date before judging the mark.
-	if _, ok := x.node.LatestKeyMark(); !ok || markPosition.cluster != x.lineage() {
+	if _, ok := x.node.Machine.LatestKeyMark(); !ok || markPosition.cluster != x.lineage() {
 		if err := x.awaitKeyMarks(ctx); err != nil {
 			return "", err
 		}
@@ -113,7 +113,7 @@ func (h *handler) awaitKeyMarks(ctx context.Context) error {
 // sendKeyMark sets the header with the node's latest key mark, if it has one, and returns that mark. The client uses it
 // for its next key, which saves it a request.
 func (x *exchange) sendKeyMark() (text string) {
-	if mark, ok := x.node.LatestKeyMark(); ok {
+	if mark, ok := x.node.Machine.LatestKeyMark(); ok {
 		text = position{x.lineage(), mark.Generation, mark.KeyCount}.String()
 		x.w.Header().Set(httpwire.KeyMarkHeader, text)
 	}

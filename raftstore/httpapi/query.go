@@ -1,11 +1,11 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
@@ -40,7 +40,7 @@ func (x *exchange) serveQuery(query func(state any) (any, error)) error {
 		result, err := query(state)
 		if err != nil {
 			failure = programFailure(httpwire.Rejected, err)
-		} else if data, err = json.Marshal(result); err != nil {
+		} else if data, err = roundtrip.Marshal(result); err != nil {
 			failure = httpwire.Internal.Errorf("the result cannot be written as JSON: %v", err)
 		}
 	})

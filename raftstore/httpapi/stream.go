@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // This file writes the response to a watch, as a stream of events and heartbeats. watch.go declares the routes.
@@ -148,7 +149,7 @@ func (s *stream) send(c change) error {
 	for i, event := range events {
 		next := cursor{after: c.Index - 1, events: uint64(i) + 1}
 		if needsChecksum {
-			data, err := json.Marshal(event)
+			data, err := roundtrip.Marshal(event)
 			if err != nil {
 				return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
 			}
@@ -220,6 +221,7 @@ func (x *exchange) writeLine(line httpwire.Line[any]) error {
 	defer lineBuffers.Put(buffer)
 	buffer.Reset()
 	if err := json.NewEncoder(buffer).Encode(&line); err != nil {
+		_, err = roundtrip.Marshal(&line) // its error names the field
 		return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
 	}
 	if x.cursor == "" {

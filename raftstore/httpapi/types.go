@@ -17,7 +17,7 @@ import (
 // views of types that do.
 func (h *handler) describeTypes(args, result reflect.Type) (types *schema.Schema, accepted []string) {
 	// Even a conversion for certain kinds counts, because what it converts reaches other routes through the state.
-	types = schema.DescribeRoute(args, result, schema.WithInnerConversions(h.node.Conversions))
+	types = schema.DescribeRoute(args, result, schema.WithInnerConversions(h.node.Machine.Program().Conversions))
 	if !types.HasConversions() {
 		return nil, nil
 	}

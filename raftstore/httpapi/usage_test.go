@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -50,7 +50,7 @@ func TestWhateverHoldsTheStateForLongIsLoggedByName(t *testing.T) {
 		var kinds raftstore.Kinds[int]
 		sleep := func(_ *int, ms int) (int, error) { time.Sleep(time.Duration(ms) * time.Millisecond); return 0, nil }
 		nap := raftstore.Register(&kinds, "nap", sleep)
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		registry := prometheus.NewRegistry()
 		c := storetest.Replicate(t, kinds.Apply, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))

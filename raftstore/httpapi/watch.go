@@ -31,7 +31,7 @@ func Watch[A, E any](name remote.Watch[A, E], topics func(A) []string, events fu
 		if events == nil {
 			return errors.New("it needs a function that returns its events; or use httpapi.WatchResults")
 		}
-		if topics != nil && !h.node.HasTopics {
+		if topics != nil && !h.node.Machine.Program().HasTopics() {
 			return errors.New("no command has topics; give the arguments or results of your kinds a WatchTopics method")
 		}
 		return nil
@@ -80,7 +80,7 @@ func hasTopic(result any, topics []string) bool {
 func (h *handler) validateResults(t reflect.Type, needsTopics bool) error {
 	watchable := reflect.TypeFor[raftstore.Watchable]()
 	switch {
-	case !slices.ContainsFunc(h.node.Kinds, func(k *typed.Kind) bool { return k.Result == t }):
+	case !slices.ContainsFunc(h.node.Machine.Program().Kinds, func(k *typed.Kind) bool { return k.Result == t }):
 		return fmt.Errorf("no kind has the result type %v, so there would be no events", t)
 	case needsTopics && !t.Implements(watchable) && !reflect.PointerTo(t).Implements(watchable):
 		return fmt.Errorf("%v needs a method WatchTopics() []string, which says who may see it", t)

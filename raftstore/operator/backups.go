@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -27,8 +27,8 @@ func (f *Flags) SaveBackups(ctx context.Context, node *raftstore.Store) error {
 		return nil
 	}
 	source := replicaOf(node)
-	saver := backup.New(backup.Config{
-		Options: f.backups, NodeID: f.config.NodeID, DataDir: f.config.DataDir, MinFree: logReserve, Logger: f.logger(),
+	saver := nodeadmin.NewSaver(nodeadmin.SaverConfig{
+		BackupOptions: f.backups, NodeID: f.config.NodeID, DataDir: f.config.DataDir, MinFree: logReserve, Logger: f.logger(),
 	}, source)
 	if err := saver.Register(prometheus.WrapRegistererWith(prometheus.Labels{"node": f.config.NodeID}, f.config.Registerer)); err != nil {
 		return fmt.Errorf("operator: the metrics of backups: %w", err)
@@ -53,7 +53,7 @@ func listDir(dir string) (paths []string, _ error) {
 
 // replicaOf returns node as a source of backups. A member that has not said whether it encrypts counts as one without a
 // key. Otherwise, a dead node would stop all backups.
-func replicaOf(node *raftstore.Store) backup.Replica {
+func replicaOf(node *raftstore.Store) nodeadmin.Replica {
 	encrypts := func(id string) (yes, known bool) { return node.Sidecar().Encrypts(id), true }
-	return backup.Replica{Store: node, Encrypts: encrypts, Repair: repairAdvice}
+	return nodeadmin.Replica{Store: node, Encrypts: encrypts, Repair: repairAdvice}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// CLI is a command line for the operators of a program. Mount it in the program's own binary:
+// CLI is a command line for the operators of a program. Main has one. Other programs mount it in their binary:
 //
 //	if len(os.Args) > 1 && os.Args[1] == "cluster" {
 //		os.Exit(operator.NewCLI("ledger cluster", base, kinds.Apply).Run(ctx, os.Args[2:]))
@@ -36,6 +36,8 @@ type CLI struct {
 	Stdout, Stderr io.Writer
 	// Version is the program's Config.Version. If it is set, the commands refuse to replay the log of a later release.
 	Version uint32
+
+	lacksDuties bool // the program has no Mesos framework, so the help leaves out reinstate
 }
 
 // NewCLI returns the command line for a program that passes this apply function to raftstore.Replicate. base has the
@@ -57,8 +59,8 @@ type subcommand struct {
 	define func(inv *invocation, set *flag.FlagSet) func(ctx context.Context, args []string) error
 }
 
-// subcommands lists the commands in the order of the help. Those for a running cluster are in cli_online.go and cli_pause.go, and those
-// for a stopped node in cli_offline.go, cli_inspect.go and cli_recover.go.
+// subcommands lists the commands in the order of the help. Those for a running cluster are in cli_online.go, cli_pause.go and
+// cli_disable.go, and those for a stopped node in cli_offline.go, cli_inspect.go and cli_recover.go. cli_accept.go has one for both.
 var subcommands = []subcommand{
 	{"status", "", "Show the members and their problems", 0, 0, (*invocation).status},
 	{"join", "ID HOST:PORT", "Add a running node, or change a member's address", 2, 2, operation(nodeadmin.Join, nonVoterFlag)},
@@ -70,9 +72,11 @@ var subcommands = []subcommand{
 	{"pause", "", "Stop the deliveries of all outboxes, as a restore does", 0, 0, operation(pauseOperation)},
 	{"resume", "[PAUSE]", "Show the messages that wait, and resume their delivery", 0, 1, (*invocation).resume},
 	{"drop", "MESSAGE-ID...", "Remove messages from their outboxes without delivering them", 1, math.MaxInt, (*invocation).drop},
+	{"disable", "KIND", "Refuse the requests of a kind, and let its timers wait", 1, 1, operation(disableOperation)},
+	{"enable", "KIND", "Switch a kind on again", 1, 1, operation(enableOperation, mixedBuildsFlag)},
 	{"purge", "", "Delete all older snapshots and log files, so that erased data leaves the nodes", 0, 0, operation(nodeadmin.Purge)},
 	{"lift-refusal", "", "Accept all commands for 15 minutes although the memory is full", 0, 0, operation(nodeadmin.LiftRefusal)},
-	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, operation(nodeadmin.Reinstate)},
+	{"reinstate", "", "Take back the work that the cluster has left to a copy of itself", 0, 0, operation(nodeadmin.Reinstate)},
 	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*invocation).log},
 	{"state", "[BACKUP]", "Print the state of a stopped node, or in a backup, as JSON", 0, 1, (*invocation).state},
 	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*invocation).repair},
@@ -109,8 +113,8 @@ func (inv *invocation) run(ctx context.Context, args []string) error {
 		inv.printSubcommands(inv.messages)
 		return console.Usagef("name a command")
 	}
-	if slices.Contains([]string{"help", "-h", "-help", "--help"}, args[0]) {
-		if len(args) > 1 {
+	if helpWords := []string{"help", "-h", "-help", "--help"}; slices.Contains(helpWords, args[0]) {
+		if len(args) > 1 && !slices.Contains(helpWords, args[1]) {
 			return inv.run(ctx, []string{args[1], "-h"})
 		}
 		inv.printSubcommands(inv.out)
@@ -164,7 +168,9 @@ func (inv *invocation) printSubcommands(to io.Writer) {
 	fmt.Fprintf(to, "Usage: %s COMMAND [flags]\n\n", inv.Name)
 	w := console.NewTable(to)
 	for _, cmd := range subcommands {
-		fmt.Fprintf(w, "  %s %s\t%s\n", cmd.name, cmd.args, cmd.summary)
+		if cmd.name != "reinstate" || !inv.lacksDuties {
+			fmt.Fprintf(w, "  %s %s\t%s\n", cmd.name, cmd.args, cmd.summary)
+		}
 	}
 	_ = w.Flush() // only the help is lost
 	fmt.Fprintf(to, "\n'%s COMMAND -h' lists a command's flags.\n", inv.Name)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -191,8 +192,12 @@ func (r *replayMachine) run(node *nodeadmin.Stopped) (state json.RawMessage, err
 	return typed.ExtractState(r.snapshot.Bytes())
 }
 
-// ReplaysBefore implements inside.PartialReplay.
-func (r *replayMachine) ReplaysBefore() uint64 { return r.before }
+var _ statemachine.Describer = (*replayMachine)(nil)
+
+// Traits implements statemachine.Describer.
+func (r *replayMachine) Traits() statemachine.Traits {
+	return statemachine.Traits{ReplaysBefore: r.before}
+}
 
 // Apply applies a command unless the replay has ended.
 func (r *replayMachine) Apply(e raftstore.Entry) []byte {

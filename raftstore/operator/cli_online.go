@@ -124,6 +124,9 @@ func (inv *invocation) status(set *flag.FlagSet) action {
 		for _, warning := range st.View().Health().Warnings { // not on stdout, where scripts expect one line per member
 			fmt.Fprintln(inv.messages, "warning:", console.Plain(warning))
 		}
+		if len(st.DisabledKinds) > 0 { // no failure, because the rollout of the fix waits for this command after each node
+			printDisabled(inv.messages, "warning: ", st.DisabledKinds)
+		}
 		for _, note := range []string{st.buildsNote(), st.OldLogic, st.NoRollback} {
 			if note != "" && !c.JSON { // the JSON has the same
 				fmt.Fprintln(inv.messages, "note:", console.Plain(note))
@@ -150,7 +153,7 @@ func (inv *invocation) backup(set *flag.FlagSet) action {
 		case set.Lookup("server").Value.String() != "":
 			return console.Usagef("use -server for a running cluster or -data-dir for a stopped node, but not both")
 		case *skipPanics:
-			if _, err := skipPanickingCommands(node, inv.messages); err != nil { // the backup may go to stdout
+			if _, err := inv.skipPanickingCommands(node, inv.messages); err != nil { // the backup may go to stdout
 				return err
 			}
 		}

@@ -30,7 +30,7 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 			return err
 		}
 		if *skipPanics {
-			if found, err := skipPanickingCommands(node, inv.out); err != nil || !found {
+			if found, err := inv.skipPanickingCommands(node, inv.out); err != nil || !found {
 				return cmp.Or(err, errNothingToSkip)
 			}
 		}
@@ -73,15 +73,15 @@ func votersOf(info raftstore.Info) (voters []raftstore.Peer, list string) {
 
 // skipPanicsFlag defines -skip-panics.
 func skipPanicsFlag(set *flag.FlagSet) *bool {
-	return set.Bool("skip-panics", false, "leave out the commands in the stopped node's log that make apply panic, and print them")
+	return set.Bool("skip-panics", false, "leave out and print the commands in the log that make apply panic, and disable their kinds")
 }
 
 // maxSkipped limits the commands that -skip-panics leaves out. Each costs a replay, and so many suggest that more will follow.
 const maxSkipped = 100
 
-// skipPanickingCommands finds the commands that make apply panic, prints them, and makes node's later replays leave them out. It
-// reports whether there are any.
-func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) (found bool, _ error) {
+// skipPanickingCommands finds the commands that make apply panic, prints them, and makes node's later replays leave them out and
+// switch their kinds off. It reports whether there are any.
+func (inv *invocation) skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) (found bool, _ error) {
 	type rescuable interface{ UseRescue(*typed.Rescue) }
 	newMachine, rescue := node.Machine, new(typed.Rescue)
 	if newMachine == nil {
@@ -107,7 +107,21 @@ func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) (found bool, 
 				err = json.NewEncoder(out).Encode(skipped)
 			}
 		}
+		if err == nil {
+			inv.explainRescue(rescue)
+		}
 		return known > 0, err
 	}
 	return true, fmt.Errorf("more than %d commands make apply panic, so nothing was changed; use a release that handles them", maxSkipped)
+}
+
+// explainRescue says which kinds a rescue switches off, and which can still make apply panic.
+func (inv *invocation) explainRescue(rescue *typed.Rescue) {
+	if len(rescue.Disabled) > 0 {
+		printDisabled(inv.messages, "note: afterward, ", rescue.Disabled)
+	}
+	if len(rescue.StillOn) > 0 {
+		fmt.Fprintln(inv.messages, "warning: the results of deliveries and the events of tasks cannot be switched off, "+
+			"so these kinds may panic again:", strings.Join(rescue.StillOn, ", "))
+	}
 }

@@ -95,6 +95,7 @@ func rescue(t *testing.T) {
 	assert.Equal(t, "the output of backup", run(t, cli, 0, "bad timer", "backup", backup, "-data-dir", dir, "-skip-panics"), "")
 	assert.NotContains(t, run(t, cli, 0, `"c"`, "state", backup), `"bad result"`)
 	run(t, cli, 2, "-peers is required", "recover", "-data-dir", dir, "-yes")
+	run(t, cli, 2, "may panic again: sent\n", "recover", "-data-dir", dir, "-skip-panics")
 	preview := run(t, cli, 2, "nothing has changed", "recover", "-data-dir", dir, "-skip-panics")
 	assert.Contains(t, preview, "bad in a batch", `"key":"key"`, `"timer":"the timer"`, `"body":"bad result"`)
 	assert.Equal(t, "the skipped commands", strings.Count(preview, "\n"), 4)
@@ -112,8 +113,11 @@ func rescue(t *testing.T) {
 	time.Sleep(time.Minute)
 	assert.NoError(t, c.Leader().Inside().Read(c.Ctx(), func(d *diary) {
 		assert.Elements(t, "the texts", d.Texts, []string{"a", "b", "c"})
-		assert.Equal(t, "the waiting timers and messages", len(d.Timers.Pending)+d.Mail.Len(), 0)
+		assert.Equal(t, "the waiting messages", d.Mail.Len(), 0)
 	}))
+	assert.NoError(t, c.Leader().Store().EnableKind(c.Ctx(), "write"))
+	time.Sleep(time.Second)
+	wantTexts(t, c, "a", "b", "c", "bad timer")
 	c.Same()
 	assert.Equal(t, "the members", len(c.Leader().Store().Status().Members), 3)
 }
@@ -202,6 +206,7 @@ func TestEachRescueShutsOutTheNodesThatStillHaveTheCommand(t *testing.T) {
 				ids[assert.Must(raftstore.Inspect(n.Dir, "")).Cluster] = true
 				n.Start()
 			}
+			assert.NoError(t, c.Leader().Store().EnableKind(c.Ctx(), "write"))
 		}
 		assert.Equal(t, "the ids of the cluster", len(ids), 3)
 	})

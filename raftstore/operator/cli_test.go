@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
@@ -85,7 +85,7 @@ func TestTheCommandLineBacksUpAndRestores(t *testing.T) {
 
 func TestAChangeWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	var changes logbuffer.Buffer
+	var changes testutil.LogBuffer
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/cluster/status" {
 			fmt.Fprint(w, `{"node": "n1", "role": "leader"}`)
@@ -230,6 +230,26 @@ func TestWrongUsageIsExplained(t *testing.T) {
 	run(t, cli, 1, missing, "log", "-data-dir", missing)
 	if _, err := os.Stat(missing); err == nil {
 		t.Error("log has created the directory")
+	}
+}
+
+func TestHelpAboutHelpListsTheCommands(t *testing.T) {
+	t.Parallel()
+	for _, args := range []string{"help help", "help -h", "-h -h", "--help help join"} {
+		run(t, &operator.CLI{Name: "bank"}, 0, "Usage: bank COMMAND", strings.Fields(args)...)
+	}
+}
+
+func TestPasswordInAServersURLIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	missing := filepath.Join(t.TempDir(), "tokens") // so that no request is sent
+	for _, servers := range []string{"http://bob:hunter2@h:1", "bob:hunter2@h:1", "https://bob:hunter2,3@h:1", "https://bob:hunter2@h:1"} {
+		var out strings.Builder
+		cli := &operator.CLI{Name: "bank", Stdout: &out, Stderr: &out}
+		code := cli.Run(t.Context(), []string{"status", "-server", servers, "-token-file", missing})
+		if code != 2 || strings.Contains(out.String(), "hunter2") {
+			t.Errorf("-server %s: exit code %d and %q, want 2 and no password", servers, code, out.String())
+		}
 	}
 }
 

@@ -15,10 +15,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -41,6 +40,9 @@ const responseTimeout = 5 * time.Second
 
 // newClient checks the settings, and reads the token and the CA.
 func (cfg clientConfig) newClient() (c *client, err error) {
+	if strings.Contains(cfg.servers, "@") { // first, because other messages quote the URLs
+		return nil, console.Usagef("the URL of a node must not contain a user or a password; put the token in -token-file")
+	}
 	c = new(client)
 	for server := range strings.SplitSeq(cfg.servers, ",") {
 		server = strings.TrimSuffix(strings.TrimSpace(server), "/")
@@ -49,7 +51,7 @@ func (cfg clientConfig) newClient() (c *client, err error) {
 		}
 		c.servers = append(c.servers, server)
 	}
-	if c.token, err = tokenfile.First(cfg.tokenFile); err != nil {
+	if c.token, err = textfile.FirstToken(cfg.tokenFile); err != nil {
 		return nil, err
 	}
 	trusted, err := httpclient.TrustingCA(cfg.caFile)
@@ -66,7 +68,7 @@ func (cfg clientConfig) checkServer(server string) error {
 	switch {
 	case err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https"):
 		return console.Usagef("%q is not the URL of a node's HTTP port, such as https://host:8301", server)
-	case u.Scheme == "http" && !cfg.insecure && !address.IsLoopback(u.Hostname()):
+	case u.Scheme == "http" && !cfg.insecure && !netutil.IsLoopback(u.Hostname()):
 		return console.Usagef("%s would get the token in plain text; use https, or -insecure", server)
 	}
 	return nil
@@ -87,7 +89,8 @@ func (c *client) FetchStatus(ctx context.Context, server string) (nodeadmin.Stat
 	return st, err
 }
 
-// Send implements nodeadmin.Protocol. Any node serves every operation of its release, so it only passes over those that lack op.
+// Send implements nodeadmin.Protocol. Any node serves every operation of its release, so Send tries the next server
+// only if one has no route for op.
 func (c *client) Send(ctx context.Context, servers []string, op *nodeadmin.Operation, r nodeadmin.Request) (response []byte, err error) {
 	method, path, _ := strings.Cut(routes[op], " ")
 	req := request{method: method, path: strings.Replace(path, "{id}", url.PathEscape(r.ID), 1), readOnly: op.ReadOnly}
@@ -100,7 +103,7 @@ func (c *client) Send(ctx context.Context, servers []string, op *nodeadmin.Opera
 	switch {
 	case op == nodeadmin.Backup:
 		req.path += "?" + checksumParameter
-		req.read = func(archive io.Reader) error { return checksummed.Copy(r.Out, archive) }
+		req.read = func(archive io.Reader) error { return httpclient.CopyChecksummed(r.Out, archive) }
 	case op == nodeadmin.Restore:
 		if req.archive, err = r.Archive(); err != nil {
 			return nil, err

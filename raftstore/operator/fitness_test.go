@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -28,7 +28,7 @@ func TestStatusAsksWhetherANodeCouldLeadButTransferObeys(t *testing.T) {
 			}
 		}})
 		c.Nodes[0].Lead()
-		h := loggingHandler(t, c.Nodes[0].Store(), writeFile(t, "ann:"+token), new(logbuffer.Buffer))
+		h := loggingHandler(t, c.Nodes[0].Store(), writeFile(t, "ann:"+token), new(testutil.LogBuffer))
 		time.Sleep(5 * time.Second)
 		cut.Store(true)
 		if w := serve(h, "GET /cluster/status", "Bearer "+token, ""); !strings.Contains(w.Body.String(), "no route") {

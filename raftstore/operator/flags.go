@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -14,10 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -32,11 +32,13 @@ type Flags struct {
 	peers, join, profile    string
 	httpAddr, tokenFile     string
 	metricsTokenFile        string
+	clientTokenFile         string
+	clientTokens            *textfile.Tokens // from that file, once Config has succeeded
 	tls                     raftstore.TLSConfig
 	keyFile                 string
 	insecure                bool
-	hasPeers                bool           // -peers or the program lists initial members, perhaps without this node
-	backupFlags, backups    backup.Options // as parsed, and as Config has resolved them
+	hasPeers                bool                    // -peers or the program lists initial members, perhaps without this node
+	backupFlags, backups    nodeadmin.BackupOptions // as parsed, and as Config has resolved them
 
 	set      *flag.FlagSet     // the program's flag set
 	ownNames []string          // the flags in set that this package has defined
@@ -127,7 +129,7 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	f.hasPeers = f.peers != "" || len(base.Peers) > 0
 	f.backups, backupsErr = f.backupOptions(cfg.DataDir)
 	err := errors.Join(checkFlagValues(f.set, os.Args, f.isOwn), checkRequired("node-id", cfg.NodeID), checkRequired("data-dir", cfg.DataDir),
-		profileErr, tlsErr, addressErr, f.checkAccess(cfg), backupsErr)
+		profileErr, tlsErr, addressErr, f.loadClientTokens(cfg), f.checkAccess(cfg), backupsErr)
 	if err == nil {
 		err = cmp.Or(f.checkExposure(cfg), cfg.Check())
 	}
@@ -181,7 +183,7 @@ func (f *Flags) withAddresses(cfg raftstore.Config) (_ raftstore.Config, err err
 	switch {
 	case cfg.BindAddr == "":
 		return cfg, errors.New("-peers is required for a new cluster, and -raft-addr with -join for a new member")
-	case !address.HasPort(cfg.BindAddr):
+	case !netutil.HasPort(cfg.BindAddr):
 		return cfg, fmt.Errorf("-raft-addr %s: must be host:port", cfg.BindAddr)
 	case !isDialableAddr(cfg.AdvertiseAddr):
 		return cfg, fmt.Errorf("the other nodes cannot connect to %s; set -raft-advertise to this node's host:port", cfg.AdvertiseAddr)
@@ -204,20 +206,24 @@ func parsePeers(text string) (peers []raftstore.Peer, err error) {
 // isDialableAddr reports whether addr names one host and one port, so that other nodes could connect to it. It
 // does not try to connect.
 func isDialableAddr(addr string) bool {
-	return address.HasPort(addr) && nodeadmin.CheckAddress(addr) == nil
+	return netutil.HasPort(addr) && nodeadmin.CheckAddress(addr) == nil
 }
 
 // checkAccess checks the flags for the HTTP port and for -join, so that a mistake is reported before the node starts.
 func (f *Flags) checkAccess(cfg raftstore.Config) error {
-	if !address.HasPort(f.httpAddr) {
+	if !netutil.HasPort(f.httpAddr) {
 		return fmt.Errorf("-http-addr %s: must be host:port", f.httpAddr)
 	}
 	for _, path := range []string{f.tokenFile, f.metricsTokenFile} {
 		if path == "" {
 			continue
 		}
-		if _, err := tokenfile.Load(path, slog.Default()); err != nil {
+		tokens, err := textfile.LoadTokens(path, slog.Default())
+		if err != nil {
 			return err
+		}
+		if tokens.SharesWith(f.clientTokens) {
+			return errSharedToken
 		}
 	}
 	if f.join == "" {
@@ -231,7 +237,7 @@ func (f *Flags) checkAccess(cfg raftstore.Config) error {
 // allows that.
 func (f *Flags) checkExposure(cfg raftstore.Config) error {
 	for _, addr := range []string{cfg.BindAddr, f.httpAddr} {
-		if host, _, _ := net.SplitHostPort(addr); cfg.TLS == nil && !f.insecure && !address.IsLoopback(host) {
+		if host, _, _ := net.SplitHostPort(addr); cfg.TLS == nil && !f.insecure && !netutil.IsLoopback(host) {
 			return fmt.Errorf("other machines can reach %s, and without TLS they could read and change the state; "+
 				"use -tls-cert, -tls-key and -tls-ca, or -insecure", addr)
 		}
@@ -247,7 +253,7 @@ func (f *Flags) WithBackups() *Flags {
 }
 
 // backupOptions resolves and checks the flags of WithBackups. It ignores a flag of the program that has the same name.
-func (f *Flags) backupOptions(dataDir string) (backup.Options, error) {
+func (f *Flags) backupOptions(dataDir string) (nodeadmin.BackupOptions, error) {
 	opts, err := f.backupFlags.Resolve(dataDir, func(name string) bool { return f.isOwn(name) && isSet(f.set, name) })
 	return opts, errors.Join(err, opts.CheckLocal())
 }
@@ -259,6 +265,34 @@ func (f *Flags) WithMetricsToken() *Flags {
 		set.StringVar(&f.metricsTokenFile, "metrics-token-file", "", "`file` with tokens that can only read /metrics, one name:token per line")
 	})
 	return f
+}
+
+// errSharedToken refuses what would show each tenant the data of all, such as one file for both flags.
+var errSharedToken = errors.New("a token in -client-token-file is also in -token-file or -metrics-token-file; give clients their own")
+
+// withClientTokens also defines -client-token-file, and returns an httpapi.Options.Caller that accepts its tokens.
+func (f *Flags) withClientTokens() func(*http.Request) (string, error) {
+	f.add(func(set *flag.FlagSet) {
+		set.StringVar(&f.clientTokenFile, "client-token-file", "", "`file` with the clients' tokens, one name:token per line")
+	})
+	return func(r *http.Request) (string, error) {
+		if name, ok := findBearer(f.clientTokens, r); ok {
+			return name, nil
+		}
+		return "", errors.New("the token is missing or wrong; send a client's token as 'Authorization: Bearer TOKEN'")
+	}
+}
+
+// loadClientTokens reads the file of withClientTokens, if that has been called.
+func (f *Flags) loadClientTokens(cfg raftstore.Config) (err error) {
+	switch {
+	case !f.isOwn("client-token-file"):
+	case f.clientTokenFile == "":
+		err = console.Usagef("-client-token-file is required: a file with a line name:token for each client")
+	default:
+		f.clientTokens, err = textfile.LoadDistinctTokens(f.clientTokenFile, cmp.Or(cfg.Logger, slog.Default()))
+	}
+	return err
 }
 
 // isSet reports whether the command line has set the named flag.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -69,7 +69,7 @@ func startJoining(s *service, id, more string) (*node, <-chan error) {
 	t := s.t
 	t.Helper()
 	flags, cfg, err := parse(t, strings.Join([]string{
-		"-node-id", id, "-data-dir", t.TempDir(), "-raft-addr", port.Addr(t), "-http-addr", port.Addr(t),
+		"-node-id", id, "-data-dir", t.TempDir(), "-raft-addr", netutil.ReserveAddr(t), "-http-addr", netutil.ReserveAddr(t),
 		"-token-file", s.tokenFile, "-join", s.urls["n1"] + "," + s.urls["n2"] + "," + s.urls["n3"], more,
 	}, " "))
 	if err != nil {
@@ -101,7 +101,7 @@ func TestANewNodeJoinsAlthoughTheLeaderDies(t *testing.T) {
 	leader := s.Leader()
 	n, _ := startJoining(s, "n4", "")
 	leader.Crash()
-	wait.Until(t, "the new node to have a vote", func() bool {
+	testutil.WaitUntil(t, "the new node to have a vote", func() bool {
 		members := n.Status().Members
 		return len(members) == 4 && members[3].Voter
 	})

@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -29,6 +29,7 @@ type HandlerConfig struct {
 	TokenFile string
 	// MetricsTokenFile is like TokenFile, but its tokens can only read /metrics. Optional.
 	MetricsTokenFile string
+	clientTokens     *textfile.Tokens // see handler
 	// Metrics is served at /metrics. It is usually the node's Config.Registerer. The members' health, the expiry of the
 	// certificates, and the metrics of Go and the process are added, unless it has metrics with their names. Optional.
 	Metrics prometheus.Gatherer
@@ -54,6 +55,9 @@ type HandlerConfig struct {
 //	GET    /cluster/resume        the pause and the messages that wait, as a raftstore.ResumePlan
 //	POST   /cluster/resume        ends the pause {"id": "restore-5f3a"}
 //	POST   /cluster/drop          removes {"messages": ["ID"]} from their outboxes
+//	POST   /cluster/disable       switches off the kind {"id": "deposit"}; see raftstore.Store.DisableKind
+//	POST   /cluster/enable        switches it on again
+//	GET    /cluster/profiles/NAME a profile of Go's runtime, such as heap, or cpu?seconds=30
 //	POST   /cluster/reinstate     takes back the duties that the cluster has yielded
 //	POST   /cluster/lift-refusal      accepts all commands although the memory is full; see raftstore.Store.LiftRefusal
 //	POST   /cluster/accept-new-logic  ends a wait for the last leader's state; see raftstore.Store.AcceptNewLogic
@@ -61,20 +65,21 @@ type HandlerConfig struct {
 // All but the first two need the header "Authorization: Bearer TOKEN", so serve them over TLS. Errors have the body
 // that Respond describes.
 func NewHandler(node *raftstore.Store, cfg HandlerConfig) (_ http.Handler, err error) {
-	h := &handler{node: node, log: cmp.Or(cfg.Logger, slog.Default())}
+	h := &handler{node: node, log: cmp.Or(cfg.Logger, slog.Default()), clientTokens: cfg.clientTokens}
 	if cfg.TokenFile != "" {
-		if h.tokens, err = tokenfile.Load(cfg.TokenFile, h.log); err != nil {
+		if h.tokens, err = textfile.LoadTokens(cfg.TokenFile, h.log); err != nil {
 			return nil, fmt.Errorf("operator: %w", err)
 		}
 	}
 	if cfg.MetricsTokenFile != "" {
-		if h.metricsTokens, err = tokenfile.Load(cfg.MetricsTokenFile, h.log); err != nil {
+		if h.metricsTokens, err = textfile.LoadTokens(cfg.MetricsTokenFile, h.log); err != nil {
 			return nil, fmt.Errorf("operator: %w", err)
 		}
 	}
 	private := http.NewServeMux()
 	private.HandleFunc("GET /cluster/status", h.status)
 	private.HandleFunc("GET /cluster/members", h.members)
+	private.HandleFunc("GET /cluster/profiles/{name}", serveProfile)
 	for op, pattern := range routes {
 		private.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.execute(op, w, r) })
 	}
@@ -94,10 +99,11 @@ var routePrefixes = []string{"/readyz", "/metrics", "/cluster/"}
 // handler implements the routes of NewHandler.
 type handler struct {
 	node   *raftstore.Store
-	tokens *tokenfile.Tokens // nil without a token file, and then no token is accepted
+	tokens *textfile.Tokens // nil without a token file, and then no token is accepted
 	log    *slog.Logger
 
-	metricsTokens *tokenfile.Tokens // accepted only for /metrics; may be nil
+	metricsTokens *textfile.Tokens // accepted only for /metrics; may be nil
+	clientTokens  *textfile.Tokens // refused even if another file has them too; the status reports their problems; may be nil
 }
 
 // operatorKey is the context key for the name of the operator whose token a request has.
@@ -107,18 +113,20 @@ type operatorKey struct{}
 // context.
 func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-		name, ok := h.tokens.Find(strings.TrimSpace(secret), "")
-		_, readsMetrics := h.metricsTokens.Find(strings.TrimSpace(secret), "")
+		name, ok := findBearer(h.tokens, r)
+		_, readsMetrics := findBearer(h.metricsTokens, r)
+		_, isClient := findBearer(h.clientTokens, r) // the files may have changed since the start
 		ok = ok || (readsMetrics && r.URL.EscapedPath() == "/metrics")
-		if ok && strings.EqualFold(scheme, "Bearer") {
+		if ok && !isClient {
 			w.Header().Set("Cache-Control", "no-store")
 			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), operatorKey{}, name)))
 			return
 		}
 		reason := "the token is missing or wrong; send one from the node's token file as 'Authorization: Bearer TOKEN'"
 		switch {
-		case readsMetrics && !ok:
+		case isClient:
+			reason = "this token is in -client-token-file, so it cannot be an operator's; send one that is only in -token-file"
+		case readsMetrics:
 			reason = "this token can only read /metrics; send one from the file with the operators' tokens"
 		case h.tokens == nil && h.metricsTokens == nil:
 			reason = "this node accepts no tokens; start it with a token file"
@@ -128,6 +136,13 @@ func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		writeJSON(w, http.StatusUnauthorized, errorBody{reason, notExecuted})
 	}
+}
+
+// findBearer returns the name of a request's bearer token, if it is one of tokens, which may be nil.
+func findBearer(tokens *textfile.Tokens, r *http.Request) (name string, ok bool) {
+	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	name, ok = tokens.Find(strings.TrimSpace(secret), "")
+	return name, ok && strings.EqualFold(scheme, "Bearer")
 }
 
 // ready serves GET /readyz, which needs no token.
@@ -143,8 +158,11 @@ func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
 // certificates.
 func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	st := statusOf(r.Context(), h.node)
-	if err := cmp.Or(h.tokens.Err(), h.metricsTokens.Err()); err != nil {
+	if err := cmp.Or(h.tokens.Err(), h.metricsTokens.Err(), h.clientTokens.Err()); err != nil {
 		st.addOwnProblem("it keeps its old tokens: " + err.Error())
+	}
+	if h.tokens.SharesWith(h.clientTokens) || h.metricsTokens.SharesWith(h.clientTokens) {
+		st.addOwnProblem(errSharedToken.Error())
 	}
 	if err := h.node.CertificatesError(); err != nil {
 		st.addOwnProblem("it keeps its old certificates: " + err.Error())
@@ -171,7 +189,7 @@ func (h *handler) execute(op *nodeadmin.Operation, w http.ResponseWriter, r *htt
 	if op == nodeadmin.Backup {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // a server's timeout is meant for small responses
 		if r.URL.Query().Has(checksumParameter) {
-			run = checksummed.WithChecksum(run)
+			run = httpclient.WithArchiveChecksum(run)
 		}
 	}
 	archive := &archiveWriter{w: w}

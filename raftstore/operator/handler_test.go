@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -130,7 +130,7 @@ func TestAFailedChangeIsLoggedAndSaysWhetherItMayTakeEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lan := func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }
 		c := storetest.Replicate(t, add, storetest.Options{Loopback: simnet.Loopback(t), Tune: lan})
-		leader, out := c.Leader(), new(logbuffer.Buffer)
+		leader, out := c.Leader(), new(testutil.LogBuffer)
 		h := loggingHandler(t, leader.Store(), writeFile(t, "ann:"+token), out)
 		limited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
@@ -163,7 +163,7 @@ func (brokenResponse) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 func TestABackupThatFailsHalfwayIsAbortedAndLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, out := storetest.Replicate(t, add, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t)}), new(logbuffer.Buffer)
+		c, out := storetest.Replicate(t, add, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t)}), new(testutil.LogBuffer)
 		h := loggingHandler(t, c.Leader().Store(), writeFile(t, "ann:"+token), out)
 		time.Sleep(time.Second)
 		defer func() {

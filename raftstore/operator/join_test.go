@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -27,7 +27,7 @@ type replicas struct {
 func newReplicas(t *testing.T) *replicas {
 	r := &replicas{t: t, tokenFile: writeFile(t, "ann:"+token)}
 	for i := range r.raft {
-		r.raft[i], r.http[i] = port.Addr(t), port.Addr(t)
+		r.raft[i], r.http[i] = netutil.ReserveAddr(t), netutil.ReserveAddr(t)
 	}
 	return r
 }
@@ -51,7 +51,7 @@ func (r *replicas) open(i int, dataDir string) (*operator.Flags, *node) {
 
 func awaitVoters(t *testing.T, n *node, want int) {
 	t.Helper()
-	wait.Until(t, fmt.Sprint(want, " voters"), func() bool {
+	testutil.WaitUntil(t, fmt.Sprint(want, " voters"), func() bool {
 		voters := 0
 		for _, m := range n.Status().Members {
 			if m.Voter {
@@ -76,7 +76,7 @@ func TestReplicasWithOneCommandLineFoundAndJoinACluster(t *testing.T) {
 	awaitVoters(t, nodes[0], 4)
 	for _, i := range []int{3, 2} { // one that -peers lacks, and one that it lists
 		remove := func() bool { return nodes[0].Remove(t.Context(), fmt.Sprint("r", i)) == nil }
-		wait.Until(t, "the removal", remove)
+		testutil.WaitUntil(t, "the removal", remove)
 		nodes[i].Crash()
 
 		flags, removed := r.open(i, dirs[i])
@@ -92,7 +92,7 @@ func TestReplicasWithOneCommandLineFoundAndJoinACluster(t *testing.T) {
 
 func TestTheMembersInJoinNameTheCluster(t *testing.T) {
 	s := newService(t, storetest.Options{})
-	args := "-node-id n4 -data-dir d -raft-addr 127.0.0.1:1 -token-file " + s.tokenFile + " -join http://" + port.Addr(t)
+	args := "-node-id n4 -data-dir d -raft-addr 127.0.0.1:1 -token-file " + s.tokenFile + " -join http://" + netutil.ReserveAddr(t)
 	_, cfg, err := parse(t, args)
 	assert.NoError(t, err)
 	assert.Equal(t, "the cluster of a member that is down", assert.Must(cfg.FindCluster(t.Context())), "")
@@ -116,7 +116,7 @@ func TestANodeWithJoinNeedsACertificateForItsID(t *testing.T) {
 	files := storetest.NewAuthority(t).Issue(t.TempDir(), "other")
 	_, cfg, err := parse(t, fmt.Sprintf(
 		"-node-id n4 -data-dir %s -raft-addr %s -token-file %s -join https://%s -tls-cert %s -tls-key %s -tls-ca %s",
-		t.TempDir(), port.Addr(t), writeFile(t, "ann:"+token), port.Addr(t), files.CertFile, files.KeyFile, files.CAFile))
+		t.TempDir(), netutil.ReserveAddr(t), writeFile(t, "ann:"+token), netutil.ReserveAddr(t), files.CertFile, files.KeyFile, files.CAFile))
 	assert.NoError(t, err)
 	_, err = raftstore.Replicate(t.Context(), cfg, add)
 	assert.ErrorContains(t, err, `not for node "n4"`)
@@ -125,7 +125,7 @@ func TestANodeWithJoinNeedsACertificateForItsID(t *testing.T) {
 func TestAListedNodeFoundsNothingIfJoinLeadsToACluster(t *testing.T) {
 	s := newService(t, storetest.Options{TCP: true})
 	flags, cfg, err := parse(t, fmt.Sprintf("-node-id n4 -data-dir %s -token-file %s -peers n4=%s -join %s",
-		t.TempDir(), s.tokenFile, port.Addr(t), s.urls[s.Leader().ID]))
+		t.TempDir(), s.tokenFile, netutil.ReserveAddr(t), s.urls[s.Leader().ID]))
 	assert.NoError(t, err)
 	n := assert.Must(raftstore.Replicate(t.Context(), cfg, add))
 	defer n.Crash()
@@ -135,7 +135,7 @@ func TestAListedNodeFoundsNothingIfJoinLeadsToACluster(t *testing.T) {
 
 // joinThrough calls Join for a new node whose requests to join go to post. Its other requests go to the leader.
 func joinThrough(s *service, more string, post func(w http.ResponseWriter, r *http.Request, self raftstore.Peer)) error {
-	self := raftstore.Peer{ID: "n4", Addr: port.Addr(s.t)}
+	self := raftstore.Peer{ID: "n4", Addr: netutil.ReserveAddr(s.t)}
 	leader := s.handler(s.Leader())
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {

@@ -21,6 +21,9 @@ var routes = map[*nodeadmin.Operation]string{
 	planOperation:   "GET /cluster/resume",
 	resumeOperation: "POST /cluster/resume",
 	dropOperation:   "POST /cluster/drop",
+
+	disableOperation: "POST /cluster/disable",
+	enableOperation:  "POST /cluster/enable",
 }
 
 // The query parameters of the routes.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -75,6 +75,7 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	case err = <-failed:
 	}
 	stop() // so that a second signal ends the process at once
+	f.logger().Info("operator: stopping")
 	defer time.AfterFunc(drainTimeout, endRequests).Stop()
 	// The extra second lets the handlers respond after their contexts have ended.
 	drainCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout+time.Second)
@@ -114,14 +115,16 @@ func (f *Flags) newServer(node *raftstore.Store, api http.Handler) (*http.Server
 	if api != nil {
 		routes.Handle("/", api)
 	}
+	connections := httplimit.NewConnections(cmp.Or(f.MaxConnections, httplimit.DefaultConnections()))
 	server := &http.Server{
 		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: httplimit.DefaultHeaderBytes,
-		ConnState:      httplimit.NewConnections(cmp.Or(f.MaxConnections, httplimit.DefaultConnections())).OnStateChange,
+		ConnState:      connections.OnStateChange,
 		ErrorLog:       slog.NewLogLogger(f.logger().Handler(), slog.LevelWarn),
 	}
+	server.RegisterOnShutdown(connections.CloseIdle)
 	if files := f.config.TLS; files != nil {
-		pair, err := filewatch.LoadKeyPair(files.CertFile, files.KeyFile, f.logger())
+		pair, err := textfile.WatchKeyPair(files.CertFile, files.KeyFile, f.logger())
 		if err != nil {
 			return nil, fmt.Errorf("operator: -tls-cert: %w", err)
 		}
@@ -142,5 +145,7 @@ func (f *Flags) Handler(node *raftstore.Store) (http.Handler, error) {
 		return nil, errNoConfig
 	}
 	metrics, _ := f.config.Registerer.(prometheus.Gatherer)
-	return NewHandler(node, HandlerConfig{TokenFile: f.tokenFile, MetricsTokenFile: f.metricsTokenFile, Metrics: metrics, Logger: f.logger()})
+	return NewHandler(node, HandlerConfig{
+		TokenFile: f.tokenFile, MetricsTokenFile: f.metricsTokenFile, clientTokens: f.clientTokens, Metrics: metrics, Logger: f.logger(),
+	})
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -58,14 +58,14 @@ func TestANodeJoinsOverTLSWithItsToken(t *testing.T) {
 		go func() { served <- flags.Serve(t.Context(), n.Store, nil) }()
 		return n
 	}
-	addr := port.Addr(t)
-	check(start("n1", addr, "-peers n1="+port.Addr(t)).WaitLeader(t.Context()))
-	joiner := start("n2", port.Addr(t), "-raft-addr "+port.Addr(t)+" -join https://"+addr)
-	wait.Until(t, "the join", func() bool { return len(served) > 0 || len(joiner.Status().Members) == 2 })
+	addr := netutil.ReserveAddr(t)
+	check(start("n1", addr, "-peers n1="+netutil.ReserveAddr(t)).WaitLeader(t.Context()))
+	joiner := start("n2", netutil.ReserveAddr(t), "-raft-addr "+netutil.ReserveAddr(t)+" -join https://"+addr)
+	testutil.WaitUntil(t, "the join", func() bool { return len(served) > 0 || len(joiner.Status().Members) == 2 })
 	if len(served) > 0 {
 		t.Fatalf("a node has stopped with %v", <-served)
 	}
-	wait.Until(t, "the first node to warn about its flags", func() bool {
+	testutil.WaitUntil(t, "the first node to warn about its flags", func() bool {
 		return strings.Contains(string(assert.Must(os.ReadFile(log.Name()))), `replace -peers with -raft-addr and -join" node=n1`)
 	})
 }
@@ -94,7 +94,7 @@ func TestServeSavesBackups(t *testing.T) {
 	served := make(chan error)
 	go func() { served <- flags.Serve(t.Context(), s.Nodes[0].Store(), nil) }()
 	t.Cleanup(func() { <-served })
-	wait.Until(t, "a backup", func() bool { return len(filesIn(dir, "backup-*")) > 0 })
+	testutil.WaitUntil(t, "a backup", func() bool { return len(filesIn(dir, "backup-*")) > 0 })
 	s.online(0, "restored", "restore", "-yes", filesIn(dir, "backup-*")[0])
 	if metrics, err := cfg.Registerer.(prometheus.Gatherer).Gather(); !strings.Contains(fmt.Sprint(metrics), "backup_last_success") {
 		t.Errorf("got the metrics %v, %v; want those of backups", metrics, err)
@@ -102,7 +102,7 @@ func TestServeSavesBackups(t *testing.T) {
 }
 
 func TestServeLimitsConnectionsAndHeaders(t *testing.T) {
-	s, addr := newService(t, storetest.Options{Nodes: 1}), port.Addr(t)
+	s, addr := newService(t, storetest.Options{Nodes: 1}), netutil.ReserveAddr(t)
 	flags, _, err := parse(t, "-node-id n1 -peers n1=127.0.0.1:1 -http-addr "+addr+" -data-dir "+s.Nodes[0].Dir)
 	assert.NoError(t, err)
 	flags.MaxConnections = 1
@@ -110,7 +110,7 @@ func TestServeLimitsConnectionsAndHeaders(t *testing.T) {
 	go func() { served <- flags.Serve(t.Context(), s.Nodes[0].Store(), nil) }()
 	t.Cleanup(func() { <-served })
 	var idle net.Conn
-	wait.Until(t, "the port", func() bool {
+	testutil.WaitUntil(t, "the port", func() bool {
 		idle, err = net.Dial("tcp", addr)
 		return err == nil
 	})
@@ -194,7 +194,7 @@ func TestEncryptedBackupsAreSetAsideOnlyIfTheyMayBeTheLastCopy(t *testing.T) {
 }
 
 func TestARunningRequestOutlivesTheContextOfServe(t *testing.T) {
-	s, addr := newService(t, storetest.Options{Nodes: 1}), port.Addr(t)
+	s, addr := newService(t, storetest.Options{Nodes: 1}), netutil.ReserveAddr(t)
 	flags, _, err := parse(t, "-node-id n1 -data-dir d -peers n1=127.0.0.1:1 -http-addr "+addr)
 	assert.NoError(t, err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -207,7 +207,7 @@ func TestARunningRequestOutlivesTheContextOfServe(t *testing.T) {
 		}))
 	}()
 	var body []byte
-	wait.Until(t, "a response", func() bool {
+	testutil.WaitUntil(t, "a response", func() bool {
 		response, err := http.Get("http://" + addr + "/orders")
 		if err != nil {
 			return false
@@ -224,7 +224,7 @@ func TestARunningRequestOutlivesTheContextOfServe(t *testing.T) {
 func TestServeReturnsWhyItsNodeHasFailed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	flags, cfg, err := parse(t, "-node-id n1 -profile lan -http-addr 127.0.0.1:0 -peers n1="+port.Addr(t)+" -data-dir "+dir)
+	flags, cfg, err := parse(t, "-node-id n1 -profile lan -http-addr 127.0.0.1:0 -peers n1="+netutil.ReserveAddr(t)+" -data-dir "+dir)
 	assert.NoError(t, err)
 	cfg.Transport = new(raftstore.MemNetwork)
 	n := assert.Must(raftstore.Replicate(t.Context(), cfg, add))
@@ -234,6 +234,6 @@ func TestServeReturnsWhyItsNodeHasFailed(t *testing.T) {
 	go func() { served <- flags.Serve(t.Context(), n.Store, nil) }()
 	assert.NoError(t, os.Rename(dir, filepath.Join(t.TempDir(), "moved")))
 	_, _ = n.Do(t.Context(), 1) // the write notices that the files are gone
-	wait.Until(t, "Serve to return", func() bool { return len(served) > 0 })
+	testutil.WaitUntil(t, "Serve to return", func() bool { return len(served) > 0 })
 	assert.ErrorContains(t, <-served, n.Err().Error())
 }

@@ -36,6 +36,8 @@ type status struct {
 	Checked bool `json:"checked,omitempty"`
 	// Pause is as in raftstore.Status.
 	Pause string `json:"pause,omitempty"`
+	// DisabledKinds is as in raftstore.Status.
+	DisabledKinds []string `json:"disabledKinds,omitempty"`
 	// CanPause is always set. The nodes of release 0.9.0 lack it.
 	CanPause bool `json:"canPause,omitempty"`
 	// DataFormat is always 2. Only the command line of 0.9.0 reads it.
@@ -70,6 +72,7 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
 		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st), Checked: true,
 		ReplaysFrom: st.ReplaysFrom, OldLogic: st.OldLogic, NoRollback: st.NoRollback, DataFormat: format.DataFormat2, CanPause: true,
+		DisabledKinds: st.DisabledKinds,
 	}
 	if notReady != nil {
 		out.NotReady = cmp.Or(st.Waiting, notReady.Error())

@@ -54,3 +54,35 @@ func ExampleRange_First() {
 	fmt.Println(prices.Range().AtMost(250).Backward().First())
 	// Output: 100 bulk true
 }
+
+type (
+	JobID int
+	Job   struct {
+		Tenant, State string
+		Priority      int
+	}
+	ReadyKey struct {
+		Tenant   string
+		Priority int
+	}
+)
+
+var ready = ordered.NewIndex(func(_ JobID, j Job) (ReadyKey, bool) { return ReadyKey{j.Tenant, j.Priority}, j.State == "queued" })
+
+// A tenant's queued jobs, the most urgent first.
+func ExampleNewIndex() {
+	var jobs ordered.Map[JobID, Job]
+	jobs.Set(1, Job{"acme", "queued", 5})
+	jobs.Set(2, Job{"acme", "queued", 9})
+	jobs.Set(3, Job{"acme", "queued", 1})
+	jobs.Set(4, Job{"globex", "queued", 7})
+
+	id, job, _ := ready.Of(jobs).Prefix("acme").Backward().First()
+	job.State = "running"
+	jobs.Set(id, job)
+
+	page, next := ready.Of(jobs).Prefix("acme").Backward().Page(nil, 1)
+	cursor, _ := json.Marshal(next)
+	fmt.Println(id, page, string(cursor))
+	// Output: 2 [{1 {acme queued 5}}] {"Index":{"Tenant":"acme","Priority":5},"Key":1}
+}

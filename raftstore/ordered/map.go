@@ -58,6 +58,7 @@ func (m Map[K, V]) Get(key K) (value V, ok bool) {
 func (m *Map[K, V]) Set(key K, value V) {
 	if m.tree == nil {
 		m.tree = keytree.New(reflect.TypeFor[K]())
+		m.tree.BuildIndexes(reflect.TypeFor[Entry[K, V]]())
 	}
 	m.tree.Set(unsafe.Pointer(&Entry[K, V]{key, value}))
 }
@@ -77,7 +78,7 @@ func (m Map[K, V]) Range() Range[K, V] { return Range[K, V]{m.tree.Range()} }
 // It panics if K is not a struct, if it has too few fields, or if a value has the wrong type, even if the map is empty.
 func (m Map[K, V]) Prefix(first any, more ...any) Range[K, V] {
 	order := keytree.OrderOf(reflect.TypeFor[K]())
-	return Range[K, V]{order.Prefix(m.tree, append([]any{first}, more...))}
+	return Range[K, V]{order.Prefix(m.tree.Range(), append([]any{first}, more...))}
 }
 
 // MarshalJSON writes the map like a sorted slice of [Entry]. The zero value is null.
@@ -85,7 +86,9 @@ func (m Map[K, V]) MarshalJSON() ([]byte, error) { return anymap.Marshal(reflect
 
 // UnmarshalJSON replaces the map with a new one. The entries may be in any order, but their keys must differ.
 func (m *Map[K, V]) UnmarshalJSON(data []byte) error {
-	return anymap.Unmarshal(data, reflect.ValueOf(m).Elem())
+	err := anymap.Unmarshal(data, reflect.ValueOf(m).Elem())
+	anymap.BuildIndexes(m)
+	return err
 }
 
 // Range is a part of a [Map], with a direction. Its methods return a new range, and a bound can only narrow it.
@@ -129,8 +132,10 @@ func (r Range[K, V]) All() iter.Seq2[K, V] {
 }
 
 // First returns the first entry in the range's direction, and whether there is one.
-func (r Range[K, V]) First() (key K, value V, ok bool) {
-	for key, value := range r.All() {
+func (r Range[K, V]) First() (key K, value V, ok bool) { return first(r.All()) }
+
+func first[K, V any](entries iter.Seq2[K, V]) (key K, value V, ok bool) {
+	for key, value := range entries {
 		return key, value, true
 	}
 	return key, value, false

@@ -45,7 +45,7 @@ func (l *league) join(players scores) (best scores, _ error) {
 
 func TestMapsAreReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opts := storetest.Options{RestartFromSnapshots: true, CheckCaches: true, CheckErrors: true}
+		opts := storetest.Options{RestartFromSnapshots: true, CheckCaches: true}
 		opts.Tune = func(cfg *raftstore.Config) { cfg.Setup = raftstore.SetupWith((*league).rank) }
 		c := storetest.Replicate(t, (*league).join, opts)
 		for i, player := range []name{"bob", "alice", "carol"} {

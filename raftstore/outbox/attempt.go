@@ -101,7 +101,7 @@ func (w *worker) begin(ctx context.Context, d delivery, a typed.Attempts, tried 
 
 // isDue reports whether a message is still to be delivered. While it has waited, it may have been dropped, or the cluster paused.
 func (w *worker) isDue(ctx context.Context, d delivery) (due bool) {
-	_ = w.readStale(ctx, func(v view) { due = v.firstID(d.key) == d.id && w.node.PauseID() == "" })
+	_ = w.readStale(ctx, func(v view) { due = v.firstID(d.key) == d.id && w.node.Machine.PauseID() == "" })
 	return due
 }
 
@@ -145,9 +145,9 @@ func (w *worker) watchOverdue(d delivery, returned <-chan struct{}, onStuck func
 	}
 	onStuck()
 	w.log(d).Error("outbox: a delivery is stuck: it ignores the end of its context")
-	w.node.Stuck.Store(d.id, w.kind.Name)
+	w.node.Machine.Stuck.Store(d.id, w.kind.Name)
 	w.metrics.stuck.Inc()
 	<-returned
 	w.metrics.stuck.Dec()
-	w.node.Stuck.Delete(d.id)
+	w.node.Machine.Stuck.Delete(d.id)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
 
@@ -145,7 +146,15 @@ func TestDeliveriesGoOnAfterApplyHasResetTheOutbox(t *testing.T) {
 			assert.NoError(t, err)
 			time.Sleep(time.Second)
 		}
-		f.wantReplies(strings.Split("abcdefg", "")...)
+		var called, replies []string
+		for _, m := range f.attempts() {
+			called = append(called, m.Body.Text)
+		}
+		want := strings.Split("abcdefg", "")
+		assert.Elements(t, "the deliveries", called, want)
+		// The results of different keys may be committed in any order.
+		assert.NoError(t, f.Leader().Inside().Read(f.Ctx(), func(o *office) { replies = slices.Sorted(slices.Values(o.Replies)) }))
+		assert.Elements(t, "the replies, sorted", replies, want)
 	})
 }
 
@@ -210,7 +219,7 @@ func TestRunReturnsOnlyAfterItsDeliveries(t *testing.T) {
 // Each message has a key of its own, and the log is much slower than the receiver. An inherited message also needs a record of its
 // attempt.
 func TestABacklogNeedsFewLogEntriesAndKeepsItsLimits(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	const messages, concurrency = 1000, 16
 	for _, inherited := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

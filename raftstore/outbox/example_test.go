@@ -36,13 +36,14 @@ func Example() {
 	}
 	defer node.Close(ctx)
 
-	go receipts.Run(ctx, node, func(_ context.Context, m outbox.Message[string]) error { // on every node
+	worker := receipts.Worker(func(_ context.Context, m outbox.Message[string]) error {
 		if m.Attempt == 1 {
 			return errors.New("the mail server is down")
 		}
 		fmt.Println("sent", m.Body, "to", m.Key, "in attempt", m.Attempt)
 		return nil
 	}, outbox.Options{})
+	go worker(ctx, node) // operator.Main does this on every node
 
 	if _, err := order.Do(ctx, node, "invoice 17"); err != nil {
 		panic(err)

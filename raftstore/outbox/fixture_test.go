@@ -100,7 +100,7 @@ func start(t *testing.T, nodes int, tune ...func(*raftstore.Config)) *fixture {
 func startWithChecks(t *testing.T, nodes int, checks bool, tune ...func(*raftstore.Config)) *fixture {
 	f := &fixture{t: t, registry: prometheus.NewRegistry()}
 	f.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{
-		Nodes: nodes, Loopback: simnet.Loopback(t), RestartFromSnapshots: checks, CheckErrors: checks,
+		Nodes: nodes, Loopback: simnet.Loopback(t), RestartFromSnapshots: checks,
 		Tune: func(cfg *raftstore.Config) {
 			cfg.Registerer = f.registry
 			for _, change := range tune {
@@ -116,12 +116,12 @@ func startWithChecks(t *testing.T, nodes int, checks bool, tune ...func(*raftsto
 func (f *fixture) run(opts outbox.Options, deliver func(context.Context, message) (string, error)) {
 	synctest.Wait() // a Run cannot start until that of a node that has stopped has left the registry
 	for _, n := range f.Running() {
-		go mail.Run(f.t.Context(), n.Inside(), func(ctx context.Context, m message) (string, error) {
+		go mail.Worker(func(ctx context.Context, m message) (string, error) {
 			f.mu.Lock()
 			f.seen = append(f.seen, m)
 			f.mu.Unlock()
 			return deliver(ctx, m)
-		}, opts)
+		}, opts)(f.t.Context(), n.Inside())
 	}
 	f.Leader()
 	time.Sleep(10 * time.Millisecond)

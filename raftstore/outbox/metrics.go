@@ -70,7 +70,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 		m.messages.Set(float64(count))
 		m.oldest.Set(age)
 	})
-	if held, err := m.worker.node.HeldMessages(ctx); err == nil {
+	if held, err := m.worker.node.Machine.HeldMessages(ctx); err == nil {
 		m.held.Set(float64(len(slices.DeleteFunc(held, func(a typed.Attempts) bool { return a.Outbox != m.worker.kind.Name }))))
 	}
 	for _, metric := range m.all() {

@@ -84,7 +84,7 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 		// node has committed, so a delivered message is not started again.
 		err := w.wait(ctx, func(v view) bool {
 			s.scan(v)
-			if s.node.PauseID() == "" {
+			if s.node.Machine.PauseID() == "" {
 				s.startDeliveries(ctx, v)
 			}
 			return true
@@ -145,7 +145,7 @@ func (s *scheduler) watchMessages(ctx context.Context) {
 	var seen, end position
 	var seenPause, pause string
 	changed := func(v view) bool {
-		end, pause = v.end(), s.node.PauseID()
+		end, pause = v.end(), s.node.Machine.PauseID()
 		return end != seen || pause != seenPause
 	}
 	for ctx.Err() == nil {

@@ -158,3 +158,17 @@ func (s ResultSender[S, M, R]) Run(
 	w.do, w.now = node.Do, node.Now
 	return w.run(ctx)
 }
+
+// Worker returns a function that calls Run, for operator.Service.Workers.
+func (s Sender[S, M]) Worker(
+	deliver func(context.Context, Message[M]) error, opts Options,
+) func(context.Context, *raftstore.Node[S]) error {
+	return func(ctx context.Context, node *raftstore.Node[S]) error { return s.Run(ctx, node, deliver, opts) }
+}
+
+// Worker is like Sender.Worker.
+func (s ResultSender[S, M, R]) Worker(
+	deliver func(context.Context, Message[M]) (R, error), opts Options,
+) func(context.Context, *raftstore.Node[S]) error {
+	return func(ctx context.Context, node *raftstore.Node[S]) error { return s.Run(ctx, node, deliver, opts) }
+}

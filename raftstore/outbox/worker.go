@@ -45,7 +45,7 @@ func (w *worker) run(ctx context.Context) error {
 	if err := w.setDefaults(); err != nil {
 		return w.startError(err)
 	}
-	if !slices.Contains(w.node.Kinds, w.kind) {
+	if !slices.Contains(w.node.Machine.Program().Kinds, w.kind) {
 		return w.startError(errors.New("the outbox was not registered with this node's Kinds before the node started"))
 	}
 	if _, running := w.node.Outboxes.LoadOrStore(w.kind, true); running {

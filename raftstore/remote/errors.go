@@ -54,13 +54,14 @@ var sentinels = map[string]error{
 }
 
 // Error is the type of all errors of a Kind, a Query or a Watch. errors.Is matches the errors of this package, and that of a
-// context that has ended. It also matches the service's own errors, by their texts.
+// context that has ended. It also matches the service's own errors: a Refusal by its code, and others by their texts.
 type Error struct {
 	// Text is the message, which may come from the service.
 	Text string
 	// Key is set with ErrOutcomeUnknown. To learn the outcome later, pass it to DoWithKey with the same arguments.
 	Key string
 
+	refusal *Refusal // may be nil
 	wrapped []error  // see Unwrap
 	causes  []string // the texts of the service's error and of those that it wrapped; see Is
 }
@@ -68,7 +69,7 @@ type Error struct {
 // Error returns Text.
 func (e *Error) Error() string { return e.Text }
 
-// Unwrap returns the errors of this package that apply, and that of the context.
+// Unwrap returns the errors of this package that apply, the Refusal, and the error of the context.
 func (e *Error) Unwrap() []error { return e.wrapped }
 
 // Is reports whether target has the text of the service's error, or of one that it wrapped.
@@ -77,7 +78,7 @@ func (e *Error) Is(target error) bool {
 	// not pass for an outcome.
 	isOwn := target == ErrNotExecuted || slices.Contains(slices.Collect(maps.Values(sentinels)), target)
 	// The conversion through runes replaces invalid UTF-8, as the encoding of the causes as JSON has done.
-	return !isOwn && slices.Contains(e.causes, string([]rune(target.Error())))
+	return !isOwn && errs.MatchesByText(e.refusal, target) && slices.Contains(e.causes, string([]rune(target.Error())))
 }
 
 // errorOf converts a failure into an Error. ctxErr is the error of the context that has ended the call, or nil.
@@ -85,6 +86,10 @@ func errorOf(f *httpwire.Failure, ctxErr error) *Error {
 	e := &Error{Text: f.Text, causes: append(slices.Clip(f.Causes), f.Text)}
 	if sentinel := sentinels[f.Code]; sentinel != nil {
 		e.wrapped = append(e.wrapped, sentinel)
+	}
+	if f.Refusal != "" {
+		e.refusal = errs.NewRefusal(0, f.Refusal, f.Text)
+		e.wrapped = append(e.wrapped, e.refusal)
 	}
 	if ctxErr != nil {
 		e.wrapped = append(e.wrapped, ctxErr)

@@ -20,6 +20,13 @@ type Timed = stamps.Timed
 // Dated works like raftstore.Dated, for arguments that clients import. It has the field WallTime time.Time, which the leader sets.
 type Dated = stamps.Dated
 
+// Authenticated tells apply, a query or a watch who has called. Embed it in the struct of the arguments. Package httpapi fills it in
+// with the name from its Options.Caller, and refuses a request that has no such name, or names another caller.
+// The program's own calls of Do, and its timers, pass whatever they have set.
+type Authenticated struct {
+	Caller string `json:"authenticatedCaller,omitzero"`
+}
+
 // Do executes a command at most once, and returns its result. It keeps trying until ctx ends, or for 30 seconds if that has
 // no deadline. An error is one of ErrRejected, ErrNotExecuted and ErrOutcomeUnknown.
 func (k Kind[A, R]) Do(ctx context.Context, c *Client, args A) (R, error) {

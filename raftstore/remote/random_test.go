@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
@@ -53,7 +53,7 @@ func TestCommandsRunAtMostOnceAndErrorsAreTrue(t *testing.T) {
 		"success", "rejected", "not executed", "unknown, executions: 0", "unknown, executions: 1",
 		"forgotten, executions: 0", "forgotten, executions: 1", "first result with Error.Key", "first result with NewKey",
 	}
-	forEachSeed(t, slow.Sample[uint64](3, 30), want, func(s *service, seed uint64) {
+	forEachSeed(t, testutil.Sample[uint64](3, 30), want, func(s *service, seed uint64) {
 		w := &writer{service: s, random: rand.New(rand.NewPCG(seed, 0)), noise: rand.New(rand.NewPCG(seed, 1))}
 		w.client = s.clientFor("writer", w.roundTrip)
 		executions := map[note]int{}
@@ -261,7 +261,7 @@ func TestWatchesYieldEachEventOnceAndWithinTheirRights(t *testing.T) {
 	want := []string{
 		"resumed from a cursor", "event under earlier rights", "event withheld, rights: narrowed", "event withheld, rights: revoked",
 	}
-	forEachSeed(t, slow.Sample[uint64](2, 15), want, func(s *service, seed uint64) {
+	forEachSeed(t, testutil.Sample[uint64](2, 15), want, func(s *service, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		ctx, cancel := context.WithCancel(s.t.Context())
 		var running sync.WaitGroup

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -32,11 +32,14 @@ type Options struct {
 	// panics there, the test fails instead of crashing.
 	RestartFromSnapshots bool
 
-	// CheckErrors fails the test if apply changes the state of a raftstore.Replicated and then returns an error.
-	// Creating an empty map or slice is no change, and neither is filling a cache.
+	// ErrorsWithChanges lists the errors that apply may return after it has changed the state, as when it counts a failed
+	// login. They are matched with errors.Is. Any other error after a change fails the test.
+	ErrorsWithChanges []error
+	// CheckErrors makes that check as thorough for a large state as for a small one, at about ten times the cost: it names the
+	// field, and covers types with their own JSON methods.
 	CheckErrors bool
 	// CheckCaches fails the test if a field tagged `json:"-"` holds something else after a command than after a restart. That
-	// finds an index that Config.Setup doesn't rebuild, or that apply doesn't keep up to date, even if only queries use it.
+	// finds a cache that Config.Setup doesn't rebuild, or that apply doesn't keep up to date, even if only queries use it.
 	// The order of lists, empty entries and whatever queries have added don't count. The first node to execute a command
 	// also calls Setup and apply on copies of its state, however large that is. The state that it serves is left alone.
 	CheckCaches bool
@@ -148,7 +151,7 @@ func (c *Cluster[T]) newNode() *Node[T] {
 	n := &Node[T]{ID: id, Addr: id, Dir: filepath.Join(c.dir, id), Disk: &Disk{}, c: c}
 	n.inspector = c.newInspector(id, len(c.Nodes)+1)
 	if c.opts.TCP || c.opts.Loopback != nil {
-		n.Addr = port.AddrOn(c.t, c.opts.Loopback)
+		n.Addr = netutil.ReserveAddrOn(c.t, c.opts.Loopback)
 	}
 	c.Nodes = append(c.Nodes, n)
 	return n
@@ -174,6 +177,7 @@ func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	if c.opts.Tune != nil {
 		c.opts.Tune(&cfg)
 	}
+	n.inspector.sparing.Store(cfg.Hooks.AfterApply == nil)
 	return cfg
 }
 

@@ -33,8 +33,9 @@
 // set Hooks.Inspect to nil. [Options].RestartFromSnapshots extends it to the caches that apply uses, and
 // raftstore.Config.VerifyMarshaled to types with their own methods.
 //
-// [Options].CheckErrors finds changes that apply makes before it returns an error. [Options].CheckCaches finds
-// indexes that a restart would lose. Both need Hooks.Inspect.
+// The test fails, too, if apply changes the state and then returns an error that is not in [Options].ErrorsWithChanges.
+// [Options].CheckCaches finds indexes that a restart would lose. Both checks need Hooks.Inspect, and the first skips a
+// large state if Hooks.AfterApply is nil.
 //
 // Nothing sleeps for a fixed time. All methods wait for a condition, and fail the
 // test with the name of that condition if it isn't met within [Patience]. Like

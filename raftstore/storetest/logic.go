@@ -35,7 +35,8 @@ import (
 // the bodies of messages.
 //
 // If the check passes, and the types or Config.Version have changed, CheckLogic adds a file, and logs what that fails to cover.
-// Commit the file, and delete it if its release is never deployed.
+// Commit the file, and delete it if its release is never deployed. Nothing is recorded if apply changes the state and then
+// returns an error that is not in ErrorsWithChanges.
 // The files of versions before Config.ReplaysFrom are not replayed.
 //
 // Like Simulate, CheckLogic runs in bubbles of package testing/synctest.
@@ -105,12 +106,9 @@ func replayerOf[S, C, R any](s Simulation[S, C, R]) replayer {
 	}
 }
 
-// typedOf returns the typed.Machine within a result of raftstore.MachineFor.
-func typedOf(m raftstore.Machine) *typed.Machine { return m.(typed.CheckableProgram).Self() }
-
 // fileName returns the name of this release's file. The types are part of it, because a new kind needs no new version.
 func (p replayer) fileName() string {
-	types := outcome.NameOf(typedOf(p.newMachine()).DescribeAll(p.version).ID)
+	types := outcome.NameOf(typed.Of(p.newMachine()).DescribeAll(p.version).ID)
 	return fmt.Sprintf("version-%d-%08x%s", p.version, types, recordingSuffix)
 }
 
@@ -154,7 +152,7 @@ const adviceOnMeanings = "If you have reordered or changed the constants of an e
 // adviceFor returns the remedy for a difference in the log of a release with this version.
 func (p replayer) adviceFor(version uint32) string {
 	switch {
-	case len(typedOf(p.newMachine()).KindNames()) == 0:
+	case len(typed.Of(p.newMachine()).KindNames()) == 0:
 		return "Keep the old behavior, and switch to the new one only for commands with a new field."
 	case version == p.version:
 		return fmt.Sprintf("Keep the old function, add the new one with Since(%d, ...), and raise Config.Version to %[1]d.", version+1)
@@ -165,7 +163,7 @@ func (p replayer) adviceFor(version uint32) string {
 
 // replayAll applies the logs of a recording, and returns an error for the first entry with other outcomes or another state.
 func (p replayer) replayAll(r recording) error {
-	scratch := typedOf(p.newMachine())
+	scratch := typed.Of(p.newMachine())
 	for _, log := range r.Logs {
 		machine := p.newMachine()
 		commands, matched := 0, 0 // matched is the latest command after which the states were compared
@@ -178,7 +176,7 @@ func (p replayer) replayAll(r recording) error {
 				err = errors.New(difference.Describe(scratch.KindNames()))
 			}
 			if err == nil && len(was.Snapshot) > 0 {
-				err = compareStates(typedOf(machine), scratch, was.Snapshot, fingerprint.Scope{Marshaled: r.Marshaled})
+				err = compareStates(typed.Of(machine), scratch, was.Snapshot, fingerprint.Scope{Marshaled: r.Marshaled})
 				if err != nil && matched < commands-1 {
 					err = fmt.Errorf("%w; the state is large, so it was last compared after command %d", err, matched)
 				}
@@ -203,7 +201,7 @@ func applyRecorded(m raftstore.Machine, e recordedEntry) (outcomes outcome.List,
 			err = fmt.Errorf("apply panicked: %v", cause)
 		}
 	}()
-	tracker := &typedOf(m).Outcomes
+	tracker := &typed.Of(m).Outcomes
 	tracker.Begin(nil)
 	m.Apply(raftstore.Entry{Index: e.Index, Term: e.Term, Data: e.Data, MinVersion: e.MinVersion})
 	outcomes, _ = tracker.End()

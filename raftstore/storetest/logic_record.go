@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // CheckLogic gets its logs from a real node, because only there can Simulation.Worker run. The node is alone, and has no
@@ -72,7 +73,7 @@ func (p replayer) record(file string, logs [][]recordedEntry) (gaps []string, er
 			return nil, fmt.Errorf("apply is not deterministic: %w; Simulate says more", err)
 		}
 	}
-	unused := slices.DeleteFunc(typedOf(p.newMachine()).KindNames(), func(kind string) bool { return succeeded[outcome.NameOf(kind)] })
+	unused := slices.DeleteFunc(typed.Of(p.newMachine()).KindNames(), func(kind string) bool { return succeeded[outcome.NameOf(kind)] })
 	if len(unused) > 0 {
 		gaps = append(gaps, fmt.Sprintf("no command of the kinds %q has succeeded; extend Generate or Worker, and delete the new file", unused))
 	}
@@ -88,10 +89,10 @@ func (p replayer) withResults(log []recordedEntry) (_ []recordedEntry, err error
 		e := &log[i]
 		e.Outcomes, err = applyRecorded(machine, *e)
 		if due := i >= next || i == len(log)-1; err == nil && due && len(e.Outcomes) > 0 {
-			e.Snapshot, err = typedOf(machine).Snapshot()
+			e.Snapshot, err = typed.Of(machine).Snapshot()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("a log cannot be recorded, at %s: %w; Simulate says more", describeRecorded(typedOf(machine), *e), err)
+			return nil, fmt.Errorf("a log cannot be recorded, at %s: %w; Simulate says more", describeRecorded(typed.Of(machine), *e), err)
 		}
 		if len(e.Snapshot) > smallSnapshot {
 			next = i + len(e.Snapshot)/bytesPerEntry
@@ -108,7 +109,7 @@ func recordLog[S, C, R any](t *testing.T, s Simulation[S, C, R], seed uint64) []
 	var err error
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Minute) // raft's goroutines finish their backoff after a shutdown
-		err = runAlone(t.Context(), s, dataDir, sim.NewRNG(seed, "commands"))
+		err = runAlone(t, s, dataDir, sim.NewRNG(seed, "commands"))
 	})
 	collector := &entryCollector{Machine: raftstore.MachineFor(s.Config, s.Apply)}
 	if err == nil {
@@ -121,7 +122,7 @@ func recordLog[S, C, R any](t *testing.T, s Simulation[S, C, R], seed uint64) []
 }
 
 // runAlone starts a cluster of one node in dataDir, sends it generated commands, and closes it.
-func runAlone[S, C, R any](ctx context.Context, s Simulation[S, C, R], dataDir string, rng sim.RNG) error {
+func runAlone[S, C, R any](t *testing.T, s Simulation[S, C, R], dataDir string, rng sim.RNG) error {
 	if s.Begin != nil {
 		s.Begin()
 	}
@@ -133,8 +134,16 @@ func runAlone[S, C, R any](ctx context.Context, s Simulation[S, C, R], dataDir s
 		Logger: slog.New(slog.DiscardHandler), Clock: func() time.Time { return time.Now().Add(time.Duration(jumped.Load())) },
 	})
 	cfg.SnapshotInterval = recordingTimeout // the log must stay whole
-	var executed atomic.Int64               // since the latest jump
-	node, err := raftstore.Replicate(ctx, cfg, func(state *S, command C) (R, error) {
+	var check stateCheck
+	opts := &Options{ErrorsWithChanges: s.ErrorsWithChanges, CheckErrors: s.CheckErrors}
+	in := &inspector{opts: opts, fail: func(message string) { check.fail(t, message) }}
+	cfg.Hooks.Inspect = func(opaque any) {
+		if call := opaque.(typed.ApplyCall); call.State != nil {
+			_, _ = in.applyAndCheckError(execution{step{index: call.Index}, call.Entry, call.State}, call) // the machine has the outcome
+		}
+	}
+	var executed atomic.Int64 // since the latest jump
+	node, err := raftstore.Replicate(t.Context(), cfg, func(state *S, command C) (R, error) {
 		executed.Add(1)
 		return s.Apply(state, command)
 	})
@@ -145,7 +154,7 @@ func runAlone[S, C, R any](ctx context.Context, s Simulation[S, C, R], dataDir s
 
 	var worker sync.WaitGroup
 	defer worker.Wait()
-	ctx, cancel := context.WithTimeout(ctx, recordingTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), recordingTimeout)
 	defer cancel()
 	if s.Worker != nil {
 		worker.Go(func() { _ = s.Worker(ctx, node) }) // Simulate reports its errors

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
@@ -112,7 +112,7 @@ func TestCheckLogicNamesTheFirstCommandThatIsHandledDifferently(t *testing.T) {
 
 // The file was written by release 0.8.0 of this package, for the first release of inn.
 func TestCheckLogicAcceptsRightChanges(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	const dir = "testdata/logs"
 	assert.Equal(t, "the number of files", len(assert.Must(os.ReadDir(dir))), 1)
 	changed := innRules{refuseFree: true, surcharge: 100}
@@ -136,7 +136,7 @@ func TestCheckLogicAcceptsRightChanges(t *testing.T) {
 }
 
 func TestOldFunctionsCanGoAfterAReleaseThatHasBoth(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	dir, changed := t.TempDir(), innRules{surcharge: 100}
 	assert.NoError(t, os.CopyFS(dir, os.DirFS("testdata/logs")))
 	CheckLogic(t, dir, innSimulation[dollars](3, innRules{}, changed))

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -22,7 +22,7 @@ type Node[T any] struct {
 
 	// lifecycleMu serializes starts, stops and crashes. It is held while they wait, so it is separate from mu, which
 	// guards up and proc. Writing proc takes both locks, so either is enough to read it.
-	lifecycleMu longlock.Mutex
+	lifecycleMu syncutil.Mutex
 	mu          sync.Mutex
 	up          bool
 	proc        Process[T] // the most recent process if the node is down

@@ -45,8 +45,9 @@ type Simulation[S, C, R any] struct {
 	// 10 more minutes.
 	Eventually func(*S) error
 
-	// CheckErrors is Options.CheckErrors.
-	CheckErrors bool
+	// ErrorsWithChanges and CheckErrors are those of Options.
+	ErrorsWithChanges []error
+	CheckErrors       bool
 	// NoDataLoss leaves out restores and recoveries, which lose acknowledged commands by design.
 	NoDataLoss bool
 	// Runs is how many clusters are simulated, one after the other. Default 3.
@@ -65,7 +66,8 @@ const (
 // members and restores backups. It ends the test at the first failure, and names the command, the likely cause and the seed.
 //
 // Besides a broken invariant, it finds a panic in apply, a state that a snapshot would lose, and an apply that depends on the
-// date, map order, randomness, a global variable or a cache that a restart loses. It also fails if no generated command succeeds.
+// date, map order, randomness, a global variable or a cache that a restart loses. It also fails if apply changes the state and
+// then returns an error, or if no generated command succeeds.
 //
 // Each run is a bubble of package testing/synctest, so don't call Simulate inside one, and use no real network in it.
 // If the environment variable SIM_TRACE is set, it logs the faults and the nodes' messages.
@@ -105,12 +107,10 @@ func (s Simulation[S, C, R]) check() error {
 		return errors.New("set Invariant to a function that returns an error if the state is wrong")
 	case s.Runs < 0:
 		return fmt.Errorf("set Runs to a positive number, or to 0 for the default, not to %d", s.Runs)
-	case s.Config.Embedded != nil:
-		return errors.New("nodes cannot share a Config.Embedded; test a framework with package backendtest")
 	}
 	cfg := onHost(s.Config, raftstore.Config{NodeID: "n1", DataDir: "unused", BindAddr: "unused"})
-	program := raftstore.MachineFor(cfg, s.Apply).(typed.CheckableProgram)
-	return cmp.Or(cfg.Check(), program.ProgramError(), program.Self().CheckVersion(cmp.Or(cfg.Version, 1)))
+	program := typed.Of(raftstore.MachineFor(cfg, s.Apply)).Program()
+	return cmp.Or(cfg.Check(), program.Err, program.CheckVersion(cmp.Or(cfg.Version, 1)))
 }
 
 // runTrial runs one trial, and returns its first failure, or "" if there is none. That includes a leaked goroutine,

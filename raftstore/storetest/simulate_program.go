@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
@@ -31,7 +31,7 @@ type simulated[S, C, R any] struct {
 	executed    atomic.Int64        // how many commands the cluster has executed
 	clockOffset atomic.Int64        // the time.Duration by which the nodes' clocks have jumped
 
-	callbackMu longlock.Mutex // held during the user's callbacks; guards the fields below
+	callbackMu syncutil.Mutex // held during the user's callbacks; guards the fields below
 	commandRNG sim.RNG        // for Simulation.Generate
 	outcomes   *tally         // shared by all runs
 }
@@ -105,7 +105,7 @@ func (s *simulated[S, C, R]) Start(p *sim.Process, host raftstore.Config) (sim.N
 	go func() { // it returns when the process ends
 		_ = node.RunWhileLeader(p.Ctx, func(ctx context.Context, _ uint64) error {
 			for retry.Sleep(ctx, time.Second) {
-				held, _ := inside.Unwrap(node).HeldMessages(ctx) // the simulation's own crashes are not a message's fault
+				held, _ := inside.Unwrap(node).Machine.HeldMessages(ctx) // the simulation's own crashes are not a message's fault
 				blamed := slices.ContainsFunc(held, func(a typed.Attempts) bool { return len(a.Open) > 0 })
 				if (node.Status().Pause == "" && !blamed) || s.resume(ctx, node.Store) == nil {
 					<-ctx.Done() // the next restore or recovery begins another epoch
@@ -189,7 +189,8 @@ const (
 func (s *simulated[S, C, R]) newInspectHook(node string) func(any) {
 	currentEra := s.era.Load()
 	in := &inspector{
-		node: node, history: &currentEra.history, claim: currentEra.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors},
+		node: node, history: &currentEra.history, claim: currentEra.check.claim,
+		opts:    &Options{ErrorsWithChanges: s.user.ErrorsWithChanges, CheckErrors: s.user.CheckErrors},
 		reloads: node == reloadingNode, advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
 	in.checkDeterminism = func(e execution, call typed.ApplyCall) {

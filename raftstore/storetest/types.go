@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
@@ -48,7 +48,7 @@ func (r Rollback) String() string {
 // The result is about the latest change in the file, even if you have deployed that already. It is also logged, and noted in the file.
 func CheckTypes[S, C, R any](t TB, file string, cfg raftstore.Config, apply func(*S, C) (R, error)) Rollback {
 	t.Helper()
-	rollback, err := checkTypes(file, cmp.Or(cfg.Version, 1), raftstore.MachineFor(cfg, apply).(typed.CheckableProgram))
+	rollback, err := checkTypes(file, cmp.Or(cfg.Version, 1), typed.Of(raftstore.MachineFor(cfg, apply)))
 	if err != nil {
 		t.Fatal(err)
 	} else if t, ok := t.(interface{ Log(...any) }); ok {
@@ -67,12 +67,12 @@ type release struct {
 }
 
 // checkTypes implements CheckTypes. It returns the rollback from the program's types to the release before them.
-func checkTypes(file string, version uint32, program typed.CheckableProgram) (Rollback, error) {
+func checkTypes(file string, version uint32, machine *typed.Machine) (Rollback, error) {
 	releases, err := readReleases(file)
-	if err = cmp.Or(program.ProgramError(), err); err != nil {
+	if err = cmp.Or(machine.Program().Err, err); err != nil {
 		return Rollback{}, err
 	}
-	types := program.DescribeAll(version)
+	types := machine.DescribeAll(version)
 	current := release{Number: 1, Rollback: Rollback{Possible: true}, Description: types.JSON}
 	// If the file already ends with the program's types, they are checked against the releases before that one.
 	recorded := len(releases) > 0 && releases[len(releases)-1].types.ID == types.ID

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // maxSecretFile is the maximum size, in bytes, of a file that holds a secret.

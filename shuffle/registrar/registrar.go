@@ -10,9 +10,9 @@ import (
 	"net"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 // The errors of Register, for errors.Is.
@@ -34,9 +34,10 @@ type Config struct {
 	// Crypto uses Spark's AuthEngine (spark.network.crypto.enabled). With SASLFallback, SASL is tried next if the
 	// service does not support the AuthEngine.
 	Crypto, SASLFallback bool
-	// EngineVersion and Cipher are as in auth.Config.
+	// EngineVersion is spark.network.crypto.authEngineVersion: 1 (default) or 2.
 	EngineVersion int
-	Cipher        string
+	// Cipher is spark.network.crypto.cipher: AES/CTR/NoPadding (default) or AES/GCM/NoPadding.
+	Cipher string
 	// Encrypt requests SASL encryption
 	// (spark.authenticate.enableSaslEncryption).
 	Encrypt bool
@@ -99,7 +100,7 @@ func (r *Registrar) Register(ctx context.Context, addr, appID string, timeout, i
 	defer c.Close()
 	defer context.AfterFunc(ctx, c.Close)()
 	c.Conn.SetDeadline(time.Now().Add(r.cfg.Timeout))
-	if _, err := c.RPC(wire.RegisterDriver{AppID: appID, HeartbeatTimeoutMs: timeout.Milliseconds()}); err != nil {
+	if _, err := c.RPC(shufflewire.RegisterDriver{AppID: appID, HeartbeatTimeoutMs: timeout.Milliseconds()}); err != nil {
 		return cmp.Or(ctx.Err(), classifyError(addr, err))
 	}
 	c.Conn.SetDeadline(time.Time{})
@@ -178,7 +179,7 @@ func (r *Registrar) sendHeartbeats(ctx context.Context, c *peer.Client, appID st
 // reading goroutine ends. heartbeatLoop always receives that error before it returns, and closes c if necessary to
 // cause it, so the goroutine never outlives the call.
 func (r *Registrar) heartbeatLoop(ctx context.Context, c *peer.Client, appID string, interval time.Duration, readErr <-chan error) error {
-	heartbeat := wire.Frame{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: appID})}
+	heartbeat := shufflewire.Frame{Type: shufflewire.OneWayMessage, Body: shufflewire.AppendMessage(nil, shufflewire.Heartbeat{AppID: appID})}
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {

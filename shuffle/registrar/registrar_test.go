@@ -17,15 +17,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -85,7 +84,7 @@ func executor(t testing.TB, addr, app string, handshake *auth.Client) string {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.RPC(wire.RegisterExecutor{AppID: app, ExecID: "1", LocalDirs: []string{dir}, SubDirs: 64}); err != nil {
+	if _, err := c.RPC(shufflewire.RegisterExecutor{AppID: app, ExecID: "1", LocalDirs: []string{dir}, SubDirs: 64}); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -94,14 +93,14 @@ func executor(t testing.TB, addr, app string, handshake *auth.Client) string {
 // registered starts Register and waits until the service has confirmed it.
 func registered(t testing.TB, cfg registrar.Config, addr, app string, timeout, interval time.Duration) (stop func() error, ended <-chan error) {
 	t.Helper()
-	var said logbuffer.Buffer
+	var said testutil.LogBuffer
 	cfg.Logger = slog.New(slog.NewTextHandler(&said, nil))
 	r, err := registrar.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	stop, ended = registering(t, r, addr, app, timeout, interval)
-	wait.Until(t, "the registration", func() bool {
+	testutil.WaitUntil(t, "the registration", func() bool {
 		if len(ended) > 0 {
 			t.Fatalf("Register returned %v, want it to keep running", <-ended)
 		}
@@ -163,26 +162,26 @@ func TestHeartbeatsFollowTheRegistration(t *testing.T) {
 	}
 	service := peer.New(nc, 4<<10, 1<<20)
 	defer service.Close()
-	next := func() (wire.Frame, wire.Message) {
+	next := func() (shufflewire.Frame, shufflewire.Message) {
 		f, err := service.Next()
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, err := wire.DecodeMessage(f.Body)
+		m, err := shufflewire.DecodeMessage(f.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return f, m
 	}
 	f, m := next()
-	if want := (wire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 60_000}); m != want {
+	if want := (shufflewire.RegisterDriver{AppID: "app", HeartbeatTimeoutMs: 60_000}); m != want {
 		t.Fatalf("first %+v, want %+v", m, want)
 	}
-	if err := service.Send(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID}); err != nil {
+	if err := service.Send(shufflewire.Frame{Type: shufflewire.RPCResponse, RequestID: f.RequestID}); err != nil {
 		t.Fatal(err)
 	}
 	for range 5 {
-		if f, m := next(); f.Type != wire.OneWayMessage || m != (wire.Heartbeat{AppID: "app"}) {
+		if f, m := next(); f.Type != shufflewire.OneWayMessage || m != (shufflewire.Heartbeat{AppID: "app"}) {
 			t.Fatalf("%s %+v, want a heartbeat", f.Type, m)
 		}
 	}
@@ -201,7 +200,7 @@ func TestALostServiceEndsRegister(t *testing.T) {
 }
 
 func TestRegisterFailsIfNoServiceListens(t *testing.T) {
-	err := newRegistrar(t, registrar.Config{}).Register(t.Context(), port.Addr(t), "app", time.Hour, time.Minute)
+	err := newRegistrar(t, registrar.Config{}).Register(t.Context(), netutil.ReserveAddr(t), "app", time.Hour, time.Minute)
 	if !errors.Is(err, registrar.ErrConnect) {
 		t.Errorf("Register = %v, want ErrConnect", err)
 	}
@@ -270,7 +269,7 @@ func TestRegisterAuthenticatesWithTheSecret(t *testing.T) {
 				t.Errorf("Register = %v, want context.Canceled", err)
 			}
 			// Only an application that was registered can be removed.
-			wait.Until(t, "removal", func() bool { return !exists(dir) })
+			testutil.WaitUntil(t, "removal", func() bool { return !exists(dir) })
 		})
 		t.Run(c.name+": wrong secret", func(t *testing.T) {
 			c.server.Secrets, c.client.Secret = secrets, "wrong-secret"
@@ -326,23 +325,6 @@ func TestConfigIsReadFromProperties(t *testing.T) {
 			}
 		})
 	}
-}
-
-func ExampleFromProperties() {
-	r, err := registrar.FromProperties(map[string]string{
-		"spark.authenticate":        "true",
-		"spark.authenticate.secret": "known to the executors too",
-	})
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	// A backend does this for each agent with an executor.
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	err = r.Register(ctx, "127.0.0.1:1", "framework-id", 2*time.Minute, 10*time.Second)
-	fmt.Println(errors.Is(err, registrar.ErrConnect))
-	// Output: true
 }
 
 func TestNewRefusesSettingsThatCannotWork(t *testing.T) {

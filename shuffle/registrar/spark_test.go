@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
 )
 
@@ -26,7 +26,7 @@ import (
 func sparkService(t *testing.T, properties ...string) (addr string, log <-chan string) {
 	t.Helper()
 	spark := sparkfixture.Require(t)
-	addr = port.Addr(t) // Spark does not report which port it got
+	addr = netutil.ReserveAddr(t) // Spark does not report which port it got
 	_, number, _ := net.SplitHostPort(addr)
 	args := []string{"-Xmx256m", "-XX:+IgnoreUnrecognizedVMOptions", "-cp", filepath.Join(spark.Home(), "jars", "*")}
 	for _, p := range []string{"java.lang", "java.lang.invoke", "java.io", "java.net", "java.nio", "java.util", "java.util.concurrent", "sun.nio.ch"} {
@@ -108,7 +108,7 @@ func TestRealSparkShuffleServiceAcceptsTheRegistration(t *testing.T) {
 				t.Fatal(err)
 			}
 			var stop func() error
-			wait.Until(t, "the service to listen", func() bool {
+			testutil.WaitUntil(t, "the service to listen", func() bool {
 				end, ended := registering(t, r, addr, "app-1", 2*time.Second, 100*time.Millisecond)
 				select {
 				case err := <-ended:

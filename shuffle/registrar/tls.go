@@ -9,7 +9,7 @@ import (
 	"net"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 )
 
 // TLS says whether and how a Registrar uses TLS. The zero value turns it off.
@@ -27,7 +27,7 @@ type TLS struct {
 // optional. Unusable settings are an error in either case. A nil log means slog.Default().
 func TLSFromProperties(properties map[string]string, log *slog.Logger) (TLS, error) {
 	log = cmp.Or(log, slog.Default())
-	settings, err := rpctls.Read(properties)
+	settings, err := auth.ReadTLS(properties)
 	if err != nil {
 		return TLS{}, err
 	}
@@ -58,7 +58,7 @@ func (r *Registrar) openConn(ctx context.Context, addr string) (net.Conn, error)
 	}
 	handshakeCtx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
-	tlsConn := rpctls.Client(nc, cfg)
+	tlsConn := auth.TLSClient(nc, cfg)
 	if err = tlsConn.HandshakeContext(handshakeCtx); err == nil {
 		return tlsConn, nil
 	}

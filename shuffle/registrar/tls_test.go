@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // selfSigned writes a new certificate to path, and returns a connection to a service that shows it.
@@ -55,7 +55,7 @@ func TestOptionalTLSIsGivenUpOnlyIfTheServiceAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	log := new(logbuffer.Buffer)
+	log := new(testutil.LogBuffer)
 	secure, err := TLSFromProperties(map[string]string{"spark.ssl.rpc.enabled": "true"}, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ import (
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/mesosproxy"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
@@ -60,7 +60,7 @@ func Start(t storetest.TB, m *mesostest.Mesos, cfg node.Config, opts storetest.O
 		raft.Logger = cmp.Or(cfg.Raft.Logger, raft.Logger)
 		addr, known := addrs.Load(raft.NodeID)
 		if !known {
-			addr = port.AddrOn(t, m.Network())
+			addr = netutil.ReserveAddrOn(t, m.Network())
 			addrs.Store(raft.NodeID, addr)
 		}
 		n, err := node.Start(ctx, node.Config{

@@ -25,7 +25,7 @@ type Application struct {
 	// SparkHome is the directory of Spark on the agents. It isn't needed with
 	// spark.executor.uri, spark.mesos.executor.home or a Docker image with Spark.
 	SparkHome string `json:"sparkHome,omitempty"`
-	// User runs the executors. Default: the user of the nodes.
+	// User is the Unix user of the executors. Default: that of the queue, or else the nodes' user for tasks, or else their own.
 	User string `json:"user,omitempty"`
 	// WebUIURL is the application's web UI, to which the Mesos UI links.
 	WebUIURL string `json:"webUiUrl,omitempty"`

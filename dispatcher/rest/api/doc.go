@@ -3,5 +3,7 @@
 // data and imports no other package of this module, so that clients don't depend on
 // the server.
 //
-// Times are RFC 3339 in UTC with milliseconds. A field that the last release documents may only be removed as an accepted break.
+// Times are RFC 3339 in UTC with milliseconds.
+//
+// Removing a field that the last release documents is a breaking change; CONTRIBUTING.md says how to record one.
 package api

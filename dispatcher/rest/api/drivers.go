@@ -125,8 +125,8 @@ type Placement struct {
 
 // HeldBack is a rule and the number of agents that fail it. Each agent counts for only one rule.
 type HeldBack struct {
-	// Rule is maintenance, constraint, gpus, cpus, mem, ports, hold (for another driver) or offer (none yet); for an
-	// application also excluded, dropped (launches did not arrive) or locality (others are preferred).
+	// Rule is maintenance, constraint, gpus, cpus, mem, ports, hold (for another job) or offer (none yet); for an application
+	// also excluded, dropped (launches did not arrive), locality (others are preferred) or resources (a custom one is lacking).
 	Rule   string `json:"rule"`
 	Needs  string `json:"needs,omitempty"` // such as "rack:a" or "2 cpus free"
 	Agents int    `json:"agents"`          // how many agents fail the rule

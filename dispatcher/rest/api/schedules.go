@@ -15,7 +15,7 @@ type ScheduleTimes struct {
 	// that of 'ha-dispatcher schedule set'.
 	Overlap string `json:"overlap,omitempty"`
 	// CatchUpMs is the maximum age of the latest missed run for it to be started after an outage. The
-	// default is a day, and the minimum a minute.
+	// default is a day, and the minimum a minute. It has no effect with queue-all.
 	CatchUpMs *int64 `json:"catchUpMs,omitempty"`
 	// JitterMs spreads out the runs of many schedules. Each schedule gets a fixed delay that is less
 	// than JitterMs.
@@ -51,8 +51,8 @@ type Schedule struct {
 
 	// Failures counts the runs that failed, were lost or reached a time limit.
 	Failures uint64 `json:"failures,omitempty"`
-	// FailedRun is the id of the latest such run outside a backfill, until a regular run or one for the
-	// same time succeeds.
+	// FailedRun is the id of the latest such run outside a backfill, until a run for the same time succeeds or,
+	// except with queue-all, a later regular run does.
 	FailedRun string            `json:"failedRun,omitempty"`
 	Backfill  *BackfillProgress `json:"backfill,omitempty"` // the latest one
 

@@ -7,9 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
-	"log"
 	"net/http"
-	"os"
+	"time"
 
 	"example.com/library/ledger/api"
 
@@ -25,32 +24,32 @@ var base = raftstore.Config{MachineName: "ledger", Version: 2, BackgroundSnapsho
 var webhook = flag.String("webhook", "", "`URL` that receives each booking; without it, they wait in the outbox")
 
 func main() {
-	ctx := context.Background()
-	if len(os.Args) > 1 && os.Args[1] == "cluster" {
-		os.Exit(operator.NewCLI("ledger cluster", base, kinds.Apply).Run(ctx, os.Args[2:]))
-	}
-	flags := operator.NewFlags(flag.CommandLine).WithBackups().WithMetricsToken()
-	flag.Parse()
-	cfg, err := flags.Config(base)
-	exitOn(err)
-	node, err := raftstore.Replicate(ctx, cfg, kinds.Apply)
-	exitOn(err)
-	routes, err := httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone},
-		httpapi.Kind(api.Deposit, deposit), httpapi.Kind(api.Reserve, reserve), httpapi.Kind(api.Settle, settle),
-		httpapi.Kind(api.Subscribe, subscribe), httpapi.Kind(api.Erase, erase), httpapi.Query(api.Statement, (*ledger).statement),
-		httpapi.WatchResults(api.Incoming, func(account string) []string { return []string{account} }))
-	exitOn(err)
-	mux := http.NewServeMux()
-	mux.Handle("/", routes)
-	mux.HandleFunc("GET /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
-		var a api.Account
-		err := node.Read(r.Context(), func(l *ledger) { a = l.Accounts[r.PathValue("name")] })
-		operator.Respond(w, a, err)
+	operator.Main(operator.Service[ledger]{
+		Config: base,
+		Kinds:  &kinds,
+		Routes: []httpapi.Route{
+			httpapi.Kind(api.Deposit, deposit), httpapi.Kind(api.Reserve, reserve), httpapi.Kind(api.Settle, settle),
+			httpapi.Kind(api.Subscribe, subscribe), httpapi.Kind(api.Erase, erase), httpapi.Query(api.Statement, (*ledger).statement),
+			httpapi.WatchResults(api.Incoming, func(account string) []string { return []string{account} }),
+		},
+		Handlers: map[string]operator.Handler[ledger]{"GET /accounts/{name}": showAccount},
+		Workers:  []operator.Worker[ledger]{sendWebhooks},
 	})
-	if *webhook != "" {
-		go webhooks.Run(ctx, node, post, outbox.Options{})
+}
+
+func showAccount(w http.ResponseWriter, r *http.Request, node *raftstore.Node[ledger], _ string) {
+	ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second)
+	defer cancel()
+	var a api.Account
+	err := node.Read(ctx, func(l *ledger) { a = l.Accounts[r.PathValue("name")] })
+	operator.Respond(w, a, err)
+}
+
+func sendWebhooks(ctx context.Context, node *raftstore.Node[ledger]) error {
+	if *webhook == "" {
+		return nil
 	}
-	exitOn(errors.Join(flags.Serve(ctx, node.Store, mux), node.Close(ctx)))
+	return webhooks.Run(ctx, node, post, outbox.Options{})
 }
 
 // post delivers a booking. It follows no redirect, which could turn the request into a GET.
@@ -70,10 +69,4 @@ func post(ctx context.Context, m outbox.Message[api.Booking]) error {
 		return errors.New(response.Status)
 	}
 	return nil
-}
-
-func exitOn(err error) {
-	if err != nil {
-		log.Fatal(err)
-	}
 }

@@ -69,8 +69,10 @@ func (r *receiver) want(account string, amounts ...int64) {
 // deposit runs the client for an empty account.
 func (d *deployment) deposit(servers, account string, cents int) {
 	d.t.Helper()
-	out, err := exec.Command("go", "run", "./deposit", "-server", servers, "-tls-ca", filepath.Join(d.dir, "certs", "ca.pem"),
-		"-account", account, "-cents", fmt.Sprint(cents)).CombinedOutput()
+	cmd := exec.Command("go", "run", "./deposit", "-server", servers, "-tls-ca", filepath.Join(d.dir, "certs", "ca.pem"),
+		"-account", account, "-cents", fmt.Sprint(cents))
+	cmd.Env = append(cmd.Environ(), "TOKEN="+clientToken)
+	out, err := cmd.CombinedOutput()
 	if want := fmt.Sprintln(cents, "cents are available"); err != nil || string(out) != want {
 		d.t.Fatalf("the client prints %q (%v), want %q", out, err, want)
 	}

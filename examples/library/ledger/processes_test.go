@@ -30,6 +30,8 @@ type deployment struct {
 	webhook *receiver
 }
 
+const clientToken = "fedcba9876543210"
+
 type process struct {
 	cmd        *exec.Cmd
 	raft, http string
@@ -63,6 +65,7 @@ func build(t *testing.T, replacements ...string) string {
 func deploy(t *testing.T, program string, ids ...string) *deployment {
 	d := &deployment{t: t, dir: t.TempDir(), program: program, nodes: map[string]*process{}, webhook: newReceiver(t)}
 	must(t, os.WriteFile(filepath.Join(d.dir, "tokens"), []byte("admin:0123456789abcdef\n"), 0o600))
+	must(t, os.WriteFile(filepath.Join(d.dir, "clients"), []byte("shop:"+clientToken+"\n"), 0o600))
 	must(t, os.WriteFile(filepath.Join(d.dir, "keys"), []byte(strings.Repeat("A", 43)+"=\n"), 0o600))
 	for _, id := range ids {
 		d.run(0, "certs", id+"=127.0.0.1")
@@ -97,7 +100,8 @@ func (d *deployment) start(id string, flags ...string) {
 	p, certs := d.nodes[id], filepath.Join("certs", id)
 	cmd := exec.Command(d.program, append(flags,
 		"-node-id", id, "-data-dir", id, "-raft-addr", p.raft, "-http-addr", p.http, "-token-file", "tokens", "-encryption-key-file", "keys",
-		"-tls-cert", certs+"/node.pem", "-tls-key", certs+"/node.key", "-tls-ca", certs+"/ca.pem", "-webhook", d.webhook.URL)...)
+		"-tls-cert", certs+"/node.pem", "-tls-key", certs+"/node.key", "-tls-ca", certs+"/ca.pem", "-webhook", d.webhook.URL,
+		"-client-token-file", "clients")...)
 	var log bytes.Buffer
 	cmd.Dir, cmd.Stderr = d.dir, &log
 	must(d.t, cmd.Start())
@@ -185,7 +189,10 @@ func (d *deployment) request(id, route, key, body, want string) {
 		r, err := http.NewRequest(method, d.servers(id)+path, strings.NewReader(body))
 		must(d.t, err)
 		r.Header.Set("Idempotency-Key", key)
-		r.Header.Set("Authorization", "Bearer 0123456789abcdef")
+		r.Header.Set("Authorization", "Bearer "+clientToken)
+		if path == "/metrics" {
+			r.Header.Set("Authorization", "Bearer 0123456789abcdef")
+		}
 		response, err := d.client.Do(r)
 		if got = fmt.Sprint(err); err == nil {
 			answer, _ := io.ReadAll(response.Body)
@@ -216,7 +223,7 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 	d.request("n2", "POST /deposits", "1", payment, `"Available":700`)
 	d.request("n3", "POST /holds", "2", `{"From": "alice", "To": "bob", "Cents": 300, "Seconds": 3600}`, "200 OK 1")
 	d.request("n1", "POST /holds", "3", `{"From": "alice", "To": "bob", "Cents": 100, "Seconds": 1}`, "200 OK 2")
-	d.request("n1", "POST /holds", "4", `{"From": "alice", "Cents": 900}`, "422 Unprocessable Entity")
+	d.request("n1", "POST /holds", "4", `{"From": "alice", "Cents": 900}`, `409 Conflict {"error":"insufficient funds"`)
 	d.request("n1", "GET /accounts/alice", "", "", `"Available":400,"Held":300`)
 	d.request("n1", "GET /metrics", "", "", `ha_dispatcher_raftstore_timers{node="n1"} 1`)
 

@@ -253,6 +253,7 @@ func TestAnOperatorRescuesTheServiceWithTheSameProgram(t *testing.T) {
 
 	startAll()
 	d.request("n3", "POST /tag", "2", `"gold"`, "an operator has left it out")
+	d.request("n2", "POST /tag", "3", `"silver"`, "switched this kind of command off")
 	d.request("n3", "GET /accounts/alice", "", "", `"Available":700`)
 	d.request("n1", "GET /metrics", "", "", `ha_dispatcher_raftstore_outbox_messages{node="n1",outbox="webhook"} 1`)
 	d.request("n3", "GET /metrics", "", "", `ha_dispatcher_raftstore_route_refusals_total{code="rejected",node="n3",route="tag"} 1`)

@@ -19,7 +19,7 @@ func TestLogic(t *testing.T) { storetest.CheckLogic(t, "testdata/logs", simulati
 
 func simulation() storetest.Simulation[ledger, raftstore.Command, any] {
 	return storetest.Simulation[ledger, raftstore.Command, any]{
-		Config: base, Apply: kinds.Apply, Generate: anyCommand, Invariant: balanced, CheckErrors: true, Runs: 1,
+		Config: base, Apply: kinds.Apply, Generate: anyCommand, Invariant: balanced, Runs: 1,
 		Worker: func(ctx context.Context, node *raftstore.Node[ledger]) error {
 			return webhooks.Run(ctx, node, func(context.Context, outbox.Message[api.Booking]) error { return nil }, outbox.Options{})
 		},

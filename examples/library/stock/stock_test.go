@@ -10,10 +10,9 @@ import (
 )
 
 var simulation = storetest.Simulation[stock, raftstore.Command, any]{
-	Config:      base,
-	Apply:       kinds.Apply,
-	CheckErrors: true,
-	Runs:        1,
+	Config: base,
+	Apply:  kinds.Apply,
+	Runs:   1,
 	Generate: func(r *rand.Rand, _ *stock) raftstore.Command {
 		return change.Command(changeArgs{Item: fmt.Sprint("item ", r.IntN(5)), By: r.IntN(10) - 5})
 	},

@@ -25,9 +25,9 @@ func TestLaterDriversTakeWhatAClaimLeaves(t *testing.T) {
 
 // guarantee commits a claim for a driver on one agent, and for its executor on another.
 func (q *queue) guarantee(id, driver, executor string, cores float64) {
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", GuaranteedCores: 3}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", GuaranteedCores: 3}})
 	rooms := []*fsmpb.Room{{AgentId: driver, Cores: 1, MemMib: 1024, Driver: true}, {AgentId: executor, Cores: cores, MemMib: 1024}}
-	q.apply(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{{Queue: "default", DriverId: id, Rooms: rooms}}})
+	q.apply(fsmpb.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{{Queue: "default", DriverId: id, Rooms: rooms}}})
 }
 
 func TestAGuaranteedDriverLeavesItsExecutorsRoomAlone(t *testing.T) {

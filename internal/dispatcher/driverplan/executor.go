@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 )
 
 // ExecutorProblem says why no known agent could ever run the first executor of a driver that needs n, or returns "". Offers
@@ -37,7 +36,7 @@ func (a *Agents) findExecutorProblem(n *Need, scope planner.OfferScope) string {
 		return needs + "on an agent with " + strings.TrimSuffix(executor.Constraints.String(), ":") + ", and there is none"
 	}
 	problem := "which no agent has had so far"
-	for forExecutor := range inv.FeasibleAgents(&executor, index.FirstN(len(a.All))) {
+	for forExecutor := range inv.FeasibleAgents(&executor, planner.FirstAgents(len(a.All))) {
 		if forExecutor.Capacity(scope).Contains(driver.Plus(executor.Size)) {
 			return ""
 		}

@@ -16,11 +16,11 @@ func owingApps(tb testing.TB, agents, owed int, quotas bool) *crowd {
 	}
 	for i := range owed {
 		id := c.add(c.shapes[i%10], fmt.Sprint("u", i%7), "", 0)
-		c.status(c.launch(id, fmt.Sprint("a", i%agents)), fsm.TaskRunning)
+		c.status(c.launch(id, fmt.Sprint("a", i%agents)), fsmpb.TaskRunning)
 		if i >= 10_000 { // no more applications can register
 			continue
 		}
-		c.apply(fsm.NumberHostApp, &fsmpb.HostApp{FailoverTimeoutMs: 1, App: &fsmpb.RegisterApp{
+		c.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{FailoverTimeoutMs: 1, App: &fsmpb.RegisterApp{
 			AppId: id, FrameworkId: "fw-" + id, Totals: []*fsm.ProfileTotal{{Total: 1}},
 		}})
 	}

@@ -10,13 +10,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
 // This file explains which agents could run a driver. It applies the driver's requirements one after the other to the
-// set of all agents, and counts how many each of them rules out. A set of agents is an index.Set of their positions in
+// set of all agents, and counts how many each of them rules out. A set of agents is a planner.AgentSet of their positions in
 // the snapshot.
 //
 // A long queue has many drivers of few shapes, so the results are cached by Need.Shape, at two levels. What depends
@@ -37,15 +36,15 @@ type Agents struct {
 
 // inventoryCache has the results, by shape, that launches and ordinary offers don't change.
 type inventoryCache struct {
-	feasible   index.Memo[string, bool]         // some agent could run the shape if it were idle
-	infeasible index.Memo[string, *agentFilter] // what rules out each agent, for shapes that none could run
-	executors  index.Memo[string, string]       // the results of findExecutorProblem, by Need.Key
+	feasible   planner.BlockMemo[string, bool]         // some agent could run the shape if it were idle
+	infeasible planner.BlockMemo[string, *agentFilter] // what rules out each agent, for shapes that none could run
+	executors  planner.BlockMemo[string, string]       // the results of findExecutorProblem, by Need.Key
 }
 
 // freeRoomCache has the results that depend on the free room.
 type freeRoomCache struct {
-	largest   index.Memo[string, []room.Size] // the maximal free sizes, by agentFilter.constraints
-	explained index.Memo[explanationKey, *explanation]
+	largest   planner.BlockMemo[string, []room.Size] // the maximal free sizes, by agentFilter.constraints
+	explained planner.BlockMemo[explanationKey, *explanation]
 }
 
 // AgentCache carries the caches of Agents over from one snapshot to the next, for as long as they are true. The zero value
@@ -86,12 +85,12 @@ func (c *AgentCache) cacheFor(inv *planner.Inventory) *inventoryCache {
 	return c.byInventory
 }
 
-// oldestOffers returns, for each block of index.BlockSize agents, the earliest time at which one of them was last seen.
+// oldestOffers returns, for each block of planner.BlockSize agents, the earliest time at which one of them was last seen.
 // That lets oldestOffer skip whole blocks.
 func oldestOffers(agents []*planner.Agent) []time.Time {
-	oldest := make([]time.Time, index.NumBlocks(len(agents)))
+	oldest := make([]time.Time, planner.NumBlocks(len(agents)))
 	for i, a := range agents {
-		if at := &oldest[i/index.BlockSize]; a.Seen && (at.IsZero() || a.SeenAt.Before(*at)) {
+		if at := &oldest[i/planner.BlockSize]; a.Seen && (at.IsZero() || a.SeenAt.Before(*at)) {
 			*at = a.SeenAt
 		}
 	}
@@ -118,7 +117,7 @@ type explanationKey struct{ shape, heldAgent, heldFor string }
 // explanation is the part of Explain's result that doesn't depend on the time.
 type explanation struct {
 	api.Placement
-	fitting index.Set // the agents that could run the driver now
+	fitting planner.AgentSet // the agents that could run the driver now
 }
 
 // Explain says how many agents could run a driver now, and for each of the others the first requirement that it does
@@ -154,13 +153,13 @@ func (a *Agents) explanationOf(n *Need, hold planner.Hold) *explanation {
 
 // oldestOffer returns the time of the oldest offer of these agents, or limit if that is earlier. It skips the blocks
 // of agents whose oldest offer cannot lower the result.
-func (a *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
+func (a *Agents) oldestOffer(agents planner.AgentSet, limit time.Time) time.Time {
 	for b, word := range agents {
 		if word == 0 || !a.oldestByBlock()[b].Before(limit) {
 			continue
 		}
 		for i := range agents[b : b+1].All() {
-			if at := a.All[b*index.BlockSize+i].SeenAt; at.Before(limit) {
+			if at := a.All[b*planner.BlockSize+i].SeenAt; at.Before(limit) {
 				limit = at
 			}
 		}
@@ -216,19 +215,19 @@ func (a *Agents) explainWithheld(p api.Placement, n *Need, hold planner.Hold) ap
 
 // agentFilter narrows down a set of agents, one requirement after the other, and records how many each rules out.
 type agentFilter struct {
-	remaining index.Set      // the agents that have met all requirements so far
-	count     int            // the size of remaining
-	heldBack  []api.HeldBack // an entry for each requirement that has ruled out any
+	remaining planner.AgentSet // the agents that have met all requirements so far
+	count     int              // the size of remaining
+	heldBack  []api.HeldBack   // an entry for each requirement that has ruled out any
 
 	// matching is what remained after the last permanent requirement, such as a constraint, that left any agents. An
 	// explanation quotes the largest free room among these. constraints identifies the set in a cache.
-	matching    index.Set
+	matching    planner.AgentSet
 	constraints string
 }
 
 // keep narrows the filter to passed, the remaining agents that meet a requirement. rule and needs describe the
 // requirement, as in api.HeldBack.
-func (f *agentFilter) keep(rule, needs string, passed index.Set) {
+func (f *agentFilter) keep(rule, needs string, passed planner.AgentSet) {
 	count := passed.Len()
 	if count < f.count {
 		f.heldBack = append(f.heldBack, api.HeldBack{Rule: rule, Needs: needs, Agents: f.count - count})
@@ -249,7 +248,7 @@ func (f *agentFilter) excludeHeld(a *Agents, hold planner.Hold) *agentFilter {
 
 // applyRequirements filters the agents in among by the requirements of a need. It compares the amounts with what is
 // free or, if never is true, with the agents' capacities, so that the explanation names what no agent will ever have.
-func (a *Agents) applyRequirements(n *Need, among index.Set, never bool) *agentFilter {
+func (a *Agents) applyRequirements(n *Need, among planner.AgentSet, never bool) *agentFilter {
 	inv, amounts := a.Inventory(), a.FreeRoom.ForDrivers()
 	if never {
 		amounts = inv.Capacities
@@ -257,7 +256,7 @@ func (a *Agents) applyRequirements(n *Need, among index.Set, never bool) *agentF
 	f := &agentFilter{remaining: among, count: among.Len(), matching: among}
 	f.keep(wording.RuleMaintenance, wording.NoMaintenance, f.remaining.And(inv.Schedulable))
 	for i, req := range n.List() {
-		var passed index.Set
+		var passed planner.AgentSet
 		switch {
 		case i < len(n.Constraints): // List starts with the constraints, in order
 			passed = f.remaining.And(inv.Attributes.Matching(n.Constraints[i : i+1]))

@@ -159,7 +159,7 @@ func TestAFullAgentIsNotRuledOutForever(t *testing.T) {
 func TestDriversAheadInTheQueueAreCounted(t *testing.T) {
 	q := newQueue(t)
 	submit := func(queue string, priority float64) *fsm.Driver {
-		d, _ := q.state.Driver(q.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: queue, Priority: priority}).DriverId)
+		d, _ := q.state.Driver(q.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: queue, Priority: priority}).DriverId)
 		return d
 	}
 	submit("", 0)
@@ -239,7 +239,7 @@ func TestAnAgentCountsAgainAfterItsMaintenance(t *testing.T) {
 func TestTheQuotasOfTheDriversAheadAreCheckedOnce(t *testing.T) {
 	const users = 200
 	q := newQueue(t)
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fsm.AnyUser, Running: 1}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fsm.AnyUser, Running: 1}})
 	for i := range users {
 		user := "u" + strconv.Itoa(i)
 		q.launch(q.submitFor("", user), "x")

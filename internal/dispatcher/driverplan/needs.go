@@ -61,7 +61,7 @@ func NeedOf(d *launch.Description) (*Need, error) {
 	return NewNeed(r), nil
 }
 
-// ForPlanner converts the need of a driver, and that of its first executor if it has one, to the planner's type.
+// ForPlanner converts the need of a driver, and that of its Executor if it has one, to the planner's type.
 func (n *Need) ForPlanner() planner.DriverNeeds {
 	out := planner.DriverNeeds{Driver: n.plannerNeed()}
 	if n.Executor != nil {

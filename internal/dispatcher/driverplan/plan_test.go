@@ -32,12 +32,12 @@ func newQueue(tb testing.TB) *queue {
 	q := &queue{tb: tb, state: fsm.New(), nowMs: 1_000_000, needs: make(map[string]launch.Requirements), executors: make(map[string]launch.Requirements)}
 	p := fsm.DefaultPolicy()
 	p.MaxDrivers = 1_000_000
-	q.apply(fsm.NumberSetPolicy, p)
-	q.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	q.apply(fsmpb.NumberSetPolicy, p)
+	q.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	return q
 }
 
-func (q *queue) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
+func (q *queue) apply(n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	q.index++
 	var id fsm.RequestID
 	copy(id[:], fmt.Sprintf("%016d", q.index))
@@ -45,7 +45,7 @@ func (q *queue) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	if err != nil {
 		q.tb.Fatal(err)
 	}
-	r, err := fsm.DecodeResult(q.state.Apply(q.index, fsm.StampClock(data, q.nowMs, fsm.CommandVersion)))
+	r, err := fsmpb.DecodeResult(q.state.Apply(q.index, fsm.StampClock(data, q.nowMs, fsm.CommandVersion)))
 	if err == nil {
 		err = fsm.ResultError(r)
 	}
@@ -57,7 +57,8 @@ func (q *queue) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 
 // submit queues a driver; its id ends with its position in the log.
 func (q *queue) submit(priority float64, need launch.Requirements) string {
-	id := q.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Priority: priority, Cores: need.CPUs, MemMib: int64(need.MemMiB), Supervise: true}).DriverId
+	id := q.apply(fsmpb.NumberSubmitDriver,
+		&fsmpb.SubmitDriver{IdPrefix: "d", Priority: priority, Cores: need.CPUs, MemMib: int64(need.MemMiB), Supervise: true}).DriverId
 	q.needs[id] = need
 	return id
 }
@@ -66,19 +67,20 @@ func (q *queue) submit(priority float64, need launch.Requirements) string {
 func (q *queue) launch(id, agentID string) string {
 	d, _ := q.state.Driver(id)
 	task := fsm.TaskID(id, d.NextAttempt)
-	q.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, Attempt: d.NextAttempt, TaskId: task, AgentId: agentID, FrameworkId: "fw-" + task}}})
+	q.apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, Attempt: d.NextAttempt, TaskId: task,
+		AgentId: agentID, FrameworkId: "fw-" + task}}})
 	return task
 }
 
 func (q *queue) status(task string, s fsm.TaskState) {
-	q.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(s)}}})
+	q.apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(s)}}})
 }
 
 // fail brings a driver to the state RETRYING.
 func (q *queue) fail(id string) {
 	task := q.launch(id, "a")
-	q.status(task, fsm.TaskRunning)
-	q.status(task, fsm.TaskFailed)
+	q.status(task, fsmpb.TaskRunning)
+	q.status(task, fsmpb.TaskFailed)
 }
 
 func (q *queue) decide(offers ...mesos.Offer) *planner.Plan { return q.decideMost(0, offers...) }
@@ -191,7 +193,7 @@ func TestRetryHasThePriorityOfItsQueue(t *testing.T) {
 func TestDroppedLaunchWaitsItsTurn(t *testing.T) {
 	q := newQueue(t)
 	d := q.submit(0, needs(1, 100))
-	q.status(q.launch(d, "x"), fsm.TaskDropped)
+	q.status(q.launch(d, "x"), fsmpb.TaskDropped)
 	one := offer("o", "x", scalars(1, 100)...)
 	p := q.decide(one)
 	wantPlan(t, p)

@@ -15,7 +15,7 @@ import (
 )
 
 func (q *queue) submitFor(queue, user string) string {
-	id := q.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: queue, User: user, Cores: 1, MemMib: 1}).DriverId
+	id := q.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: queue, User: user, Cores: 1, MemMib: 1}).DriverId
 	q.needs[id] = needs(1, 1)
 	return id
 }
@@ -36,7 +36,7 @@ func TestDriversOverAQuotaLetOthersGoAhead(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			q := newQueue(t)
 			if c.quota != nil {
-				q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
+				q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
 			}
 			q.launch(q.submitFor("etl", "ann"), "a")
 			second, third, other := q.submitFor("etl", "ann"), q.submitFor("etl", "ann"), q.submitFor("", "")
@@ -65,7 +65,7 @@ func TestDriversOverAQuotaLetOthersGoAhead(t *testing.T) {
 
 func TestAPausedQueueLaunchesNothing(t *testing.T) {
 	q := newQueue(t)
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true, Note: "disks are replaced"}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true, Note: "disks are replaced"}})
 	id := q.submitFor("", "ann")
 	if p := q.decide(offer("o", "a", scalars(10, 10)...)); len(p.Accepts) > 0 || p.NumOverLimit != 1 {
 		t.Errorf("the plan has %d accepts and %d drivers over quota, want 0 and 1", len(p.Accepts), p.NumOverLimit)
@@ -78,7 +78,7 @@ func TestAPausedQueueLaunchesNothing(t *testing.T) {
 
 func TestADriverClaimsRoomUnderALimitOnlyBesideLongRunningWork(t *testing.T) {
 	q := newQueue(t)
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Cores: 2}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Cores: 2}})
 	streaming := q.launch(q.submit(0, needs(1, 1)), "a")
 	q.nowMs++
 	q.submit(0, needs(3, 1)) // is larger than the limit, and so claims nothing
@@ -89,7 +89,7 @@ func TestADriverClaimsRoomUnderALimitOnlyBesideLongRunningWork(t *testing.T) {
 	}
 
 	q.launch(q.submit(0, needs(1, 1)), "a") // never ends
-	q.status(streaming, fsm.TaskFinished)
+	q.status(streaming, fsmpb.TaskFinished)
 	for range 21 { // until the wait has doubled
 		s := q.situation(nil, cores("a", 9))
 		p := planner.Make(s)
@@ -112,7 +112,7 @@ func TestHeldDriversCostNothing(t *testing.T) {
 		q := newQueue(t)
 		q.launch(q.spark(needs(1, 1)), "a")
 		quota.Queue = "default"
-		q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: quota})
+		q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: quota})
 		var costs []float64
 		for _, more := range []int{100, 5000} {
 			for range more {
@@ -130,7 +130,7 @@ func TestHeldDriversCostNothing(t *testing.T) {
 			if ahead, _ := new(driverplan.Queue).Ahead(s.View, d, s.Now); ahead != 0 && quota.TotalCores == 0 {
 				t.Errorf("%s: %d drivers are ahead", name, ahead)
 			}
-			q.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+			q.apply(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 		}
 		if costs[1] > 1.5*costs[0] {
 			t.Errorf("%s: the allocations of a decision grow from %g to %g", name, costs[0], costs[1])
@@ -141,10 +141,10 @@ func TestHeldDriversCostNothing(t *testing.T) {
 func TestADriverUnderTwoLimitsKeepsItsPlaceInBoth(t *testing.T) {
 	q := newQueue(t)
 	for _, quota := range []*fsm.Quota{{Queue: "etl", Cores: 2}, {User: "ann", Cores: 2}} {
-		q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: quota})
+		q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: quota})
 	}
 	q.launch(q.submitFor("etl", "bob"), "a")
-	large := q.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: "etl", User: "ann", Cores: 2}).DriverId
+	large := q.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: "etl", User: "ann", Cores: 2}).DriverId
 	q.needs[large] = needs(2, 1)
 	anns := q.submitFor("", "ann")
 	q.submitFor("etl", "bob")
@@ -160,7 +160,7 @@ func TestADriverUnderTwoLimitsKeepsItsPlaceInBoth(t *testing.T) {
 
 func TestADriverThatFitsNoAgentTakesNoTurn(t *testing.T) {
 	q := newQueue(t)
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Cores: 6}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Cores: 6}})
 	q.launch(q.submit(0, needs(1, 1)), "a")
 	q.submit(0, needs(6, 1))
 	small := q.submit(0, needs(1, 1))
@@ -170,7 +170,7 @@ func TestADriverThatFitsNoAgentTakesNoTurn(t *testing.T) {
 
 func TestAPausedQueueIsSkippedAsAWhole(t *testing.T) {
 	q := newQueue(t)
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "night", Paused: true}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "night", Paused: true}})
 	early, late := q.submitFor("day", ""), q.submitFor("night2", "")
 	for user := range 1000 {
 		q.submitFor("night", strconv.Itoa(user))

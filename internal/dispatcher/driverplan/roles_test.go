@@ -4,20 +4,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 const ownRole = "drivers"
 
-func role(name string, limit, allocated float64) operator.Role {
-	return operator.Role{Name: name, Limit: map[string]float64{"cpus": limit}, Allocated: map[string]float64{"cpus": allocated}}
+func role(name string, limit, allocated float64) mesosapi.Role {
+	return mesosapi.Role{Name: name, Limit: map[string]float64{"cpus": limit}, Allocated: map[string]float64{"cpus": allocated}}
 }
 
 // underQuota adds to s that the drivers have the role own, and that Mesos has listed r.
-func underQuota(s planner.Snapshot, own string, r operator.Role) planner.Snapshot {
+func underQuota(s planner.Snapshot, own string, r mesosapi.Role) planner.Snapshot {
 	s.Role = own
-	s.Master = planner.NewMasterState(own, planner.MasterResponse{Roles: []operator.Role{r}, Before: &s, After: &s})
+	s.Master = planner.NewMasterState(own, planner.MasterResponse{Roles: []mesosapi.Role{r}, Before: &s, After: &s})
 	return s
 }
 

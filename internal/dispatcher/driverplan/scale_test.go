@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher/driverplan"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -65,7 +65,7 @@ func newCrowd(tb testing.TB, agents, drivers, shapes int, sharing bool) *crowd {
 		c.shapes = append(c.shapes, n)
 	}
 	if sharing {
-		c.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fsm.AnyUser, TotalCores: 1e6}})
+		c.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fsm.AnyUser, TotalCores: 1e6}})
 	}
 	for i := range drivers {
 		c.add(c.shapes[i%shapes], fmt.Sprint("u", i%10), "", 0)
@@ -76,7 +76,7 @@ func newCrowd(tb testing.TB, agents, drivers, shapes int, sharing bool) *crowd {
 }
 
 func (c *crowd) add(n *driverplan.Need, user, queue string, priority float64) string {
-	id := c.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+	id := c.apply(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "d", Cores: n.CPUs, MemMib: int64(n.MemMiB), User: user, Queue: queue, Priority: priority, Supervise: true,
 	}).DriverId
 	c.byID[id] = n
@@ -111,7 +111,7 @@ func (c *crowd) round(size int) {
 			c.tb.Fatalf("the plan has %d accepts, want 1", len(p.Accepts))
 		}
 		id := p.Accepts[0].Drivers[0].ID
-		c.status(c.launch(id, p.Accepts[0].AgentID), fsm.TaskFinished)
+		c.status(c.launch(id, p.Accepts[0].AgentID), fsmpb.TaskFinished)
 	}
 }
 
@@ -155,7 +155,7 @@ func BenchmarkFairShares(b *testing.B) {
 		for _, fair := range []bool{false, true} {
 			policy := proto.CloneOf(c.state.Policy())
 			policy.FairShares = fair
-			c.apply(fsm.NumberSetPolicy, policy)
+			c.apply(fsmpb.NumberSetPolicy, policy)
 			began := time.Now()
 			c.round(len(c.offers))
 			took[fair] += time.Since(began)
@@ -233,7 +233,7 @@ func TestRepeatedOffersKeepExplanations(t *testing.T) {
 }
 
 func TestCacheNeverChangesAPlan(t *testing.T) {
-	for seed := range slow.Sample[uint64](40, 100) / 3 {
+	for seed := range testutil.Sample[uint64](40, 100) / 3 {
 		r := rand.New(rand.NewPCG(seed, 43))
 		pick := func(from ...string) string { return from[r.IntN(len(from))] }
 		c := newCrowd(t, 0, 0, 0, false)
@@ -250,7 +250,7 @@ func TestCacheNeverChangesAPlan(t *testing.T) {
 			if seed%3 > 0 && r.IntN(6) == 0 {
 				q := []*fsm.Quota{{Queue: "etl"}, {User: "ann"}, {User: fsm.AnyUser}}[r.IntN(3)]
 				q.Running, q.TotalCores, q.Paused = uint32(r.IntN(3)*4), float64(4+r.IntN(40)), q.Queue != "" && r.IntN(4) == 0
-				c.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
+				c.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
 			}
 			for range r.IntN(16) {
 				if id := c.add(c.shapes[r.IntN(6)], pick("", "ann", "bob"), pick("", "etl"), float64(r.IntN(5)/4)); r.IntN(40) == 0 {
@@ -260,7 +260,7 @@ func TestCacheNeverChangesAPlan(t *testing.T) {
 			tasks = slices.DeleteFunc(tasks, func(task string) bool {
 				ends := r.IntN(3) == 0
 				if ends {
-					c.status(task, []fsm.TaskState{fsm.TaskFinished, fsm.TaskFailed, fsm.TaskDropped}[r.IntN(3)])
+					c.status(task, []fsm.TaskState{fsmpb.TaskFinished, fsmpb.TaskFailed, fsmpb.TaskDropped}[r.IntN(3)])
 				}
 				return ends
 			})
@@ -343,7 +343,7 @@ func TestSnapshotsAndCacheAreSafeForConcurrentUse(t *testing.T) {
 func BenchmarkPlanBesidePausedDrivers(b *testing.B) {
 	for _, paused := range []int{2000, 100_000} {
 		c := newCrowd(b, 100, 0, 1, false)
-		c.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "night", Paused: true}})
+		c.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "night", Paused: true}})
 		for range paused {
 			c.add(c.shapes[0], "", "night", 0)
 		}

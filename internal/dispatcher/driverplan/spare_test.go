@@ -163,7 +163,7 @@ func TestWaitingDriversSayWhy(t *testing.T) {
 		2.5: "with one executor, the driver needs 3 cores, but queue 'default' is limited to 2.5 cores",
 		0.5: "the driver needs 1 core, but queue 'default' is limited to 0.5 cores (--total-cores)",
 	} {
-		q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: limit}})
+		q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: limit}})
 		if why, _ := explain(8); !strings.Contains(why, want) || (why == "") != (want == "") {
 			t.Errorf("Limit with %g cores = %q, want %q", limit, why, want)
 		}
@@ -171,7 +171,7 @@ func TestWaitingDriversSayWhy(t *testing.T) {
 }
 
 func (q *queue) totalCores(n float64) {
-	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: n}})
+	q.apply(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: n}})
 }
 
 func TestAJobThatCouldNeverGetAnExecutorUnderItsLimitIsNotLaunched(t *testing.T) {
@@ -206,7 +206,7 @@ func TestRoomIsKeptForTwoMinutesForADriverThatHasNotAsked(t *testing.T) {
 		q := newQueue(t)
 		first := q.spark(needs(4, 1024))
 		if q.launch(first, "x"); asks {
-			q.apply(fsm.NumberHostApp, &fsmpb.HostApp{FailoverTimeoutMs: 1, App: &fsmpb.RegisterApp{
+			q.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{FailoverTimeoutMs: 1, App: &fsmpb.RegisterApp{
 				AppId: first, FrameworkId: "fw-" + first, Totals: []*fsm.ProfileTotal{{Total: 1}},
 			}})
 		}

@@ -18,11 +18,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 )
 
 // Config configures a board. It may be changed until the node first leads. Its functions may be called with the
@@ -38,7 +38,7 @@ type Config struct {
 	UnreconciledSeq func() uint64
 	UnknownTasks    func() bool
 	AcceptsGPUs     bool                    // the dispatcher's framework accepts GPUs
-	Master          func() *operator.Client // optional
+	Master          func() *mesosapi.Client // optional
 	// OnClaimsChanged is called when the claims have changed other than by a round. It must not block.
 	OnClaimsChanged func()
 
@@ -64,7 +64,7 @@ type Board struct {
 
 	// leadMu makes Lead and endLead sequential, and guards the next four fields. It is held while endLead waits for
 	// the background work to stop.
-	leadMu   longlock.Mutex
+	leadMu   syncutil.Mutex
 	numParts int             // how many parts of the program lead: the dispatcher, the host of applications, or both
 	runCtx   context.Context // the context of the background work; does not change while any part leads
 	stop     context.CancelFunc

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -61,7 +61,7 @@ func withLeader(t *testing.T, test func(*testing.T, leader)) {
 				return planner.DriverNeeds{Driver: planner.Need{Size: room.Of(2, 100, 0)}}, nil
 			},
 		})}
-		l.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"})
+		l.write(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"})
 		test(t, l)
 	})
 }
@@ -71,7 +71,7 @@ func (l leader) inTerm() *framework.Writer {
 	return &framework.Writer{Log: l.log, Term: term, Clock: time.Now}
 }
 
-func (l leader) write(n fsm.Number, body proto.Message) {
+func (l leader) write(n fsmpb.Number, body proto.Message) {
 	l.t.Helper()
 	if err := l.inTerm().Do(l.t.Context(), n, body); err != nil {
 		l.t.Fatal(err)
@@ -98,7 +98,7 @@ func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 		l.log.Term.Store(2)
 		defer l.Lead(t.Context(), l.inTerm(), false)()
 		endEarlier()
-		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
+		l.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
 		synctest.Wait()
 		before := l.log.Entries()
 		plan := l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}) // it stays the latest plan while its driver is being launched
@@ -158,12 +158,12 @@ func TestAnAgentWithGPUsIsKnownOnlyForThoseThatAcceptThem(t *testing.T) {
 
 func TestAPlanThatDoesNotEndIsAStuckTask(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
+		l.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
 		l.Driver = func(*fsm.Driver) (planner.DriverNeeds, error) {
 			<-t.Context().Done()
 			return planner.DriverNeeds{}, nil
 		}
-		var tasks progress.Tasks
+		var tasks syncutil.Tasks
 		go l.BeginRound(tasks.NewContext(t.Context()), planner.Round{Offers: l.offer()})
 		time.Sleep(time.Minute)
 		tasks.Check()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 )
 
 // This file has the step that decides launches, for drivers and applications alike:
@@ -76,7 +76,7 @@ func (b *Board) BeginRound(ctx context.Context, r planner.Round) (plan *planner.
 	b.pace(ctx, "rounds")
 	b.awaitMaster(ctx)
 	b.pace(ctx, "rounds")
-	defer progress.Busy(ctx, "the planner")()
+	defer syncutil.Busy(ctx, "the planner")()
 	b.step(func() { plan = b.replan(&r, true /* remind */) })
 	return plan
 }

@@ -16,9 +16,9 @@ import (
 // host registers an application in the queue etl, which wants four executors with two cores each.
 func (l leader) host(id string) (*Member, *fsm.App) {
 	register := &fsmpb.RegisterApp{AppId: id, FrameworkId: id, Totals: []*fsm.ProfileTotal{{Total: 4}}}
-	l.write(fsm.NumberHostApp, &fsmpb.HostApp{Queue: "etl", FailoverTimeoutMs: 60_000, App: register})
+	l.write(fsmpb.NumberHostApp, &fsmpb.HostApp{Queue: "etl", FailoverTimeoutMs: 60_000, App: register})
 	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: id}
-	l.write(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: id, Event: subscribe})
+	l.write(fsmpb.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: id, Event: subscribe})
 	executor := func(*fsm.ProfileTotal) (planner.Need, bool) { return planner.Need{Size: room.Of(2, 100, 0)}, false }
 	member := l.Join(id, planner.App{Executor: executor}, func() {}, func() bool { return false })
 	app, _ := l.State.App(id)
@@ -35,13 +35,13 @@ func wanting(a *fsm.App) Request {
 
 func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
-		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+		l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
+		l.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
 		defer l.Lead(t.Context(), l.inTerm(), true)()
 		launches := func() int { return len(l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}).Accepts) }
 		member, app := l.host("app")
 		member.BeginGrant(app, twoCores)
-		l.write(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{}}}) // so it claims nothing
+		l.write(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{}}}) // so it claims nothing
 		if launches() != 0 {
 			t.Error("the driver and the executor together exceed their queue's limit")
 		}
@@ -54,7 +54,7 @@ func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
 
 func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 7}})
+		l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 7}})
 		defer l.Lead(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
@@ -70,7 +70,7 @@ func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 
 		first.BeginGrant(app, twoCores)
 		check("before the commit")
-		l.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app.ID, Launches: twoCores(planner.Allowance{}).Launches})
+		l.write(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app.ID, Launches: twoCores(planner.Allowance{}).Launches})
 		check("after the commit")
 		first.EndGrant()
 		check("at the end")
@@ -79,7 +79,7 @@ func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 
 func TestAGrantThatIsGivenUpWakesThoseThatItHasBlocked(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
+		l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
 		defer l.Lead(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
@@ -125,12 +125,12 @@ func TestAGrantThatIsGivenUpDuringARoundCausesAnother(t *testing.T) {
 			member.EndGrant()
 			return needs(d)
 		}
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
+		l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
 		defer l.Lead(t.Context(), l.inTerm(), true)()
 		synctest.Wait()
 		member, app := l.host("app")
 		member.BeginGrant(app, twoCores)
-		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+		l.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
 
 		plan := l.BeginRound(t.Context(), planner.Round{Offers: l.offer()})
 		if len(plan.Accepts) > 0 || !again.Load() {
@@ -142,21 +142,21 @@ func TestAGrantThatIsGivenUpDuringARoundCausesAnother(t *testing.T) {
 // withExecutor is like host, for an application that has its first executor.
 func (l leader) withExecutor(id string) (*Member, *fsm.App) {
 	member, _ := l.host(id)
-	l.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: twoCores(planner.Allowance{}).Launches})
+	l.write(fsmpb.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: twoCores(planner.Allowance{}).Launches})
 	app, _ := l.State.App(id)
 	return member, app
 }
 
 func TestAnApplicationDoesNotCountOnRoomThatADriverIsTaking(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5}})
+		l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5}})
 		defer l.Lead(t.Context(), l.inTerm(), true)()
 		member, app := l.withExecutor("app")
-		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+		l.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
 		l.BeginRound(t.Context(), planner.Round{Offers: l.offer()})
 
 		before := member.Allowance(app).MaxCores(fsm.Usage{})
-		l.write(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: "d", TaskId: "d", AgentId: "a"}}})
+		l.write(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: "d", TaskId: "d", AgentId: "a"}}})
 		if after := member.Allowance(app).MaxCores(fsm.Usage{}); before != 1 || after != 1 {
 			t.Errorf("it may take %d cores before the commit and %d after it, want 1", before, after)
 		}
@@ -166,15 +166,15 @@ func TestAnApplicationDoesNotCountOnRoomThatADriverIsTaking(t *testing.T) {
 func TestNoDriverCountsOnATentativeGrant(t *testing.T) {
 	for _, guaranteed := range []float64{0, 5} {
 		withLeader(t, func(t *testing.T, l leader) {
-			l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5, GuaranteedCores: guaranteed}})
+			l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5, GuaranteedCores: guaranteed}})
 			defer l.Lead(t.Context(), l.inTerm(), true)()
 			member, app := l.withExecutor("app")
-			l.write(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{Total: 1}}})
+			l.write(fsmpb.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{Total: 1}}})
 			time.Sleep(planner.OfferTTL)
 			member.BeginGrant(app, func(planner.Allowance) planner.Grant {
 				return planner.Grant{Launches: []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a", Cpus: 2}}, Tentative: true}
 			})
-			l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+			l.write(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
 
 			during := len(l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}).Accepts)
 			member.EndGrant()
@@ -187,7 +187,7 @@ func TestNoDriverCountsOnATentativeGrant(t *testing.T) {
 
 func TestAHostThatStopsLeavesTheClaimsToTheNextLeader(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 4}})
+		l.write(fsmpb.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 4}})
 		ctx, stop := context.WithCancel(t.Context())
 		defer l.Lead(ctx, l.inTerm(), true)()
 		member, _ := l.host("app")

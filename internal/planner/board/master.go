@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 // This file polls the Mesos master for what offers don't show: the quotas of roles, and the agents that are full or
@@ -157,10 +157,10 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 	client := b.Master()
 	resp := planner.MasterResponse{Before: before}
 	var rolesErr, agentsErr error
-	if resp.Roles, rolesErr = client.Roles(ctx); errors.Is(rolesErr, operator.ErrNotFound) {
+	if resp.Roles, rolesErr = client.Roles(ctx); errors.Is(rolesErr, mesosapi.ErrNotFound) {
 		rolesErr = nil
 	}
-	cutsOffers := func(r operator.Role) bool { return (r.Name == b.Role && len(r.Limit) > 0) || len(r.Guarantee) > 0 }
+	cutsOffers := func(r mesosapi.Role) bool { return (r.Name == b.Role && len(r.Limit) > 0) || len(r.Guarantee) > 0 }
 	if withAgents || slices.ContainsFunc(resp.Roles, cutsOffers) {
 		resp.Agents, agentsErr = client.Agents(ctx) // an error may come with a partial list, which is enough
 		resp.Partial, resp.Listed = agentsErr != nil, agentsErr == nil || len(resp.Agents) > 0

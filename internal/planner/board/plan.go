@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
@@ -106,7 +107,7 @@ func (b *Board) setConnected(connected bool, now time.Time) {
 	}
 }
 
-// baseSnapshot returns the part of a snapshot that says who holds and claims what, but not in which roles the members do.
+// baseSnapshot returns the part of a snapshot that says who holds and claims what. It lacks the members' roles; see withMembers.
 // It must be called with mu held, and the result may be used with or without mu.
 func (b *Board) baseSnapshot(v *fsm.View) planner.Snapshot {
 	s := planner.Snapshot{
@@ -153,7 +154,7 @@ func (b *Board) commit(ctx context.Context) {
 	if !due {
 		return
 	}
-	if err := w.Do(ctx, fsm.NumberEnforceGuarantees, plan.Enforce); err != nil && ctx.Err() == nil {
+	if err := w.Do(ctx, fsmpb.NumberEnforceGuarantees, plan.Enforce); err != nil && ctx.Err() == nil {
 		b.Logger.Warn("cannot commit the claims of guaranteed queues; will retry", "error", err)
 	}
 	b.mu.Lock()

@@ -21,13 +21,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -76,7 +76,7 @@ type cluster struct {
 
 	claims  func() []*planner.Claim
 	service *dispatcher.Service
-	host    atomic.Pointer[host.Host]
+	host    atomic.Pointer[apphost.Host]
 	stop    func()
 }
 
@@ -157,8 +157,8 @@ func (c *cluster) lead() {
 		return pacedMesos{c.subscribe(scheduler.Framework{ID: id, Name: "dispatcher", Roles: []string{"batch"}}, gate), c}, nil
 	}
 	if c.setup == withMaster {
-		cfg.Master = func() *operator.Client {
-			return &operator.Client{Master: func() string { return "http://master" }, HTTP: &http.Client{Transport: slowMaster{c}}}
+		cfg.Master = func() *mesosapi.Client {
+			return &mesosapi.Client{Master: func() string { return "http://master" }, HTTP: &http.Client{Transport: slowMaster{c}}}
 		}
 	}
 	c.service = dispatcher.NewService(cfg, slowLog{c.log, c}, c.state)
@@ -167,7 +167,7 @@ func (c *cluster) lead() {
 	c.claims = board.Of(leader.Claims()).Claims
 	board.Of(leader.Claims()).Pace = c.pace
 	c.log.Answer = leader.Answer
-	hosting := host.Config{
+	hosting := apphost.Config{
 		State: c.state, Log: slowLog{c.log, c},
 		User: "spark", SparkHome: "/spark", Role: "batch", Queues: cfg.Launch.Queues, Logger: cfg.Logger,
 		TaskExecutor: []byte("jar"), FailoverTimeout: 24 * time.Hour,
@@ -178,7 +178,7 @@ func (c *cluster) lead() {
 	if c.setup != hostAlone {
 		hosting.Claims = leader.Claims()
 	}
-	running, err := host.New(hosting)
+	running, err := apphost.New(hosting)
 	c.must(err)
 	c.host.Store(running)
 

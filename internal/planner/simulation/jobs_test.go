@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 )
 
 const (
@@ -224,14 +225,14 @@ func (j *job) connect() {
 }
 
 // serveTasks answers a leader until it stops. Each answer covers all that has arrived by then, however it was batched.
-func (j *job) serveTasks(ctx context.Context, h *host.Host) {
-	inbox := make(chan []api.TaskMessage, 1024)
-	connection := api.TaskConnection{Session: j.tasks.session, Running: slices.Clone(j.tasks.running)}
+func (j *job) serveTasks(ctx context.Context, h *apphost.Host) {
+	inbox := make(chan []spark.TaskMessage, 1024)
+	connection := spark.TaskConnection{Session: j.tasks.session, Running: slices.Clone(j.tasks.running)}
 	stream, end := context.WithCancel(ctx)
 	go func() {
 		defer close(inbox)
 		defer end()
-		_ = h.Tasks(stream, j.name, &connection, func(batch ...api.TaskMessage) error {
+		_ = h.Tasks(stream, j.name, &connection, func(batch ...spark.TaskMessage) error {
 			inbox <- batch
 			return nil
 		})
@@ -253,8 +254,8 @@ func (j *job) serveTasks(ctx context.Context, h *host.Host) {
 	}
 }
 
-func (d *taskDriver) answer(batch []api.TaskMessage) *api.TaskAnswer {
-	answer := &api.TaskAnswer{Waiting: true}
+func (d *taskDriver) answer(batch []spark.TaskMessage) *spark.TaskAnswer {
+	answer := &spark.TaskAnswer{Waiting: true}
 	for _, m := range batch {
 		if m.Session != "" && m.Session != d.session {
 			d.session, d.received = m.Session, 0
@@ -269,7 +270,7 @@ func (d *taskDriver) answer(batch []api.TaskMessage) *api.TaskAnswer {
 				continue
 			}
 			for range o.Cores {
-				answer.Tasks = append(answer.Tasks, api.Task{ID: d.next, Name: "task", Agent: o.Agent, CPUs: 1, Data: []byte("work")})
+				answer.Tasks = append(answer.Tasks, spark.Task{ID: d.next, Name: "task", Agent: o.Agent, CPUs: 1, Data: []byte("work")})
 				d.running = append(d.running, d.next)
 				d.next++
 			}

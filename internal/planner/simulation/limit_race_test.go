@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/apphost"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 )
 
 // A job ends under the limit of its queue, where a driver waits for exactly that room, and a notebook wants more executors. The seed
@@ -60,5 +60,5 @@ func (c *cluster) raceUnderALimit(ending spec) {
 
 func (c *cluster) setTotal(j *job, executors int64) {
 	j.executors = executors
-	c.settle(c.host.Load().SetTotals(c.t.Context(), j.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: executors}}}, host.Request{}))
+	c.settle(c.host.Load().SetTotals(c.t.Context(), j.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: executors}}}, propose.Request{}))
 }

@@ -31,14 +31,15 @@ func sentencesIn(text string) (all []string) {
 	return all
 }
 
-// manualsRule returns the sentences of the manual about guarantees, and about who waits for whom.
+// manualsRule returns the sentences of the manual about guarantees and about who waits for whom, and their details in the planner's design.
 func manualsRule(t *testing.T) []string {
 	t.Helper()
-	const docs = "../../../../docs/"
+	const docs = "../../../docs/"
 	_, sharing, _ := strings.Cut(read(t, docs+"sharing.md"), "## Guarantee capacity\n")
 	sharing, _, _ = strings.Cut(sharing, "## Agents and free resources\n")
 	_, rules, _ := strings.Cut(read(t, docs+"reference/queue-rules.md"), "## Guarantees\n")
-	return sentencesIn(sharing + rules)
+	_, details, _ := strings.Cut(read(t, "../DESIGN.md"), "## Details of the rule\n")
+	return sentencesIn(sharing + rules + details)
 }
 
 func TestScenariosQuoteEverySentenceOfTheRule(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // traceOf returns all that happens to the drivers, executors and tasks of a seed, with the times and the agents.
@@ -46,7 +46,7 @@ func (c *cluster) traceLine(change *fsm.Change) string {
 }
 
 func TestASeedRepeatsExactly(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for seed := *firstSeed; seed < *firstSeed+max(*seeds/4, 1); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			first, second := traceOf(t, seed), traceOf(t, seed)

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 var (
@@ -270,7 +270,7 @@ func (c *cluster) overload(seconds, failoverEvery int, after func(second int)) {
 
 // TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish. A seed fixes the whole run.
 func TestRandomMixesKeepTheRule(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Run("oldest first", func(t *testing.T) { runRandomMixes(t, *seeds, false) })
 	t.Run("fair shares", func(t *testing.T) { runRandomMixes(t, max(*seeds/2, 1), true) })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // shortJob returns a job of a queue that takes about a minute, and has up to three executors.
@@ -66,7 +66,7 @@ func (c *cluster) keepBusy(next func(queue string) spec) (partOfETL, utilization
 }
 
 func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, next := range map[string]func(*cluster, string) spec{
 		"cluster mode": (*cluster).shortJob,
 		"client mode":  (*cluster).shortApp,
@@ -105,7 +105,7 @@ func checkWeightedShares(t *testing.T, next func(*cluster, string) spec) {
 
 // The small jobs of ml would take each core as it becomes free.
 func TestLargeExecutorsGetTheirShareBesideSmallJobs(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for seed := *firstSeed; seed < *firstSeed+max(*seeds/2, 1); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, nil, func(c *cluster) {
@@ -180,7 +180,7 @@ func (s *scenario) continueWith(events ...string) {
 // Neither queue's executors are larger than the other's: those of ml need more memory, and those of etl more cores. The queue ml has four
 // times the weight, so etl is due about 7 of the 32 cores.
 func TestExecutorsOfOtherProportionsDoNotOutgrowTheirShare(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	simulate(t, 1, nil, func(c *cluster) {
 		c.fairShares, c.latency = true, 20*time.Millisecond
 		s := c.play("agent a cores=16 memory=65536", "agent b cores=16 memory=65536", "queue ml weight=4")

@@ -97,7 +97,7 @@ func TestRefusesMalformedMessagesWithTheCause(t *testing.T) {
 // FuzzDecodeCreate compares DecodeCreate with encoding/json. Whatever both accept,
 // they must read alike, and invalid JSON must not be accepted.
 func FuzzDecodeCreate(f *testing.F) {
-	recordings, err := os.ReadFile("../../testdata/golden.jsonl")
+	recordings, err := os.ReadFile("../testdata/golden.jsonl")
 	if err != nil {
 		f.Fatal(err)
 	}

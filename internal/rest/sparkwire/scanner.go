@@ -2,18 +2,16 @@ package sparkwire
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
 // MalformedError is the error for an invalid request. Its text is sent to the
-// client and must not contain values, because they may be secret.
+// client and must not contain a value that may be secret.
 type MalformedError struct{ text string }
 
 func (e *MalformedError) Error() string { return e.text }
@@ -118,25 +116,3 @@ func (s scanner) readScalar() (text, wrongKind string, err error) {
 
 // kindNull is how readScalar describes a JSON null.
 const kindNull = "null"
-
-// PlainText returns the text of a body in UTF-8 without a byte order mark. Editors on
-// Windows save files with one, some of them in UTF-16.
-func PlainText(body []byte) []byte {
-	if text, hasBOM := bytes.CutPrefix(body, []byte("\ufeff")); hasBOM {
-		return text
-	}
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(body, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(body, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return body
-	}
-	units := make([]uint16, 0, len(body)/2)
-	for rest := body[2:]; len(rest) >= 2; rest = rest[2:] { // after the byte order mark
-		units = append(units, order.Uint16(rest))
-	}
-	return []byte(string(utf16.Decode(units)))
-}

@@ -17,11 +17,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -49,7 +48,7 @@ func Build(t fixture.TB, dir string) string {
 
 // Peers reserves ports for the three members of a log, and returns them in the format of -peers.
 func Peers(t fixture.TB) string {
-	return fmt.Sprintf("n0=%s,n1=%s,n2=%s", port.Addr(t), port.Addr(t), port.Addr(t))
+	return fmt.Sprintf("n0=%s,n1=%s,n2=%s", netutil.ReserveAddr(t), netutil.ReserveAddr(t), netutil.ReserveAddr(t))
 }
 
 // Cluster is a cluster of three processes, numbered from 0. They are killed when the test ends.
@@ -69,7 +68,7 @@ func Start(t fixture.TB, program, master string, args ...string) *Cluster {
 		t: t, dir: t.TempDir(), program: program, args: append([]string{"-master", master, "-peers", Peers(t)}, args...),
 	}
 	for i := range c.addrs {
-		c.addrs[i] = port.Addr(t)
+		c.addrs[i] = netutil.ReserveAddr(t)
 	}
 	t.Cleanup(func() {
 		for i := range c.nodes {
@@ -94,7 +93,7 @@ func (c *Cluster) Restart() {
 		assert.NoError(c.t, err)
 		cmd := fixture.Command(c.t.Context(), c.program, slices.Concat(c.args, []string{"-id", fmt.Sprint("n", i), "-listen", addr})...)
 		cmd.Dir, cmd.Stderr = c.dir, log
-		procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
+		testutil.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
 		assert.NoError(c.t, cmd.Start())
 		c.nodes[i] = cmd
 		assert.NoError(c.t, log.Close())
@@ -181,8 +180,8 @@ func Unfinished(jobs map[string]Job) string {
 func (c *Cluster) request(node int, method string, body []byte) (response []byte) {
 	c.t.Helper()
 	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
-	wait.Until(c.t, fmt.Sprint("an answer from node ", node), func() bool {
-		if !procs.Alive(c.nodes[node].Process.Pid) {
+	testutil.WaitUntil(c.t, fmt.Sprint("an answer from node ", node), func() bool {
+		if !testutil.IsAlive(c.nodes[node].Process.Pid) {
 			c.t.Fatalf("node %d has exited", node)
 		}
 		req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.addrs[node]+"/jobs", bytes.NewReader(body))

@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 var (
@@ -29,7 +29,7 @@ var (
 	against = flag.String("against", "etcd,raft,spark", "systems to compare requests with, or absolute paths of other builds")
 	drivers = flag.Int("drivers", 1200, "the largest number of drivers in TestRealScale")
 	others  = flag.Float64("others", 10, "the largest share of the processors, in percent, that other work may take if a table is to be written")
-	write   = flag.String("write", "", "Markdown file in which to replace the tables")
+	write   = flag.String("write", "", "Markdown files with the tables, separated by commas; the chart is drawn from the first")
 	program string
 )
 
@@ -121,7 +121,7 @@ func run(t *testing.T, env []string, words ...string) int {
 	t.Helper()
 	cmd := fixture.Command(t.Context(), words[0], words[1:]...)
 	cmd.Env = append(os.Environ(), env...)
-	procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
+	testutil.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
 	assert.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
 	return cmd.Process.Pid

@@ -10,15 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 //go:embed firsttask.py
@@ -40,7 +39,7 @@ func TestRealExecutors(t *testing.T) {
 	spark := sparkfixture.Require(t)
 	mesos := realmesos.Require(t, realmesos.Options{})
 	table.note("Spark "+spark.Version(), mesosVersion(t, mesos))
-	libmesos := fixture.Require(t, func() ([]string, error) { return upstream.DriverEnv(t.Context()) })
+	libmesos := fixture.Require(t, func() ([]string, error) { return sparkfixture.DriverEnv(t.Context()) })
 	node := start(t, devcluster.Options{MesosURL: mesos.URL()}).rest(0)
 	job := filepath.Join(t.TempDir(), "firsttask.py")
 	assert.NoError(t, os.WriteFile(job, firstTask, 0o600))
@@ -74,7 +73,7 @@ func TestRealExecutors(t *testing.T) {
 func archive(t *testing.T, first func()) {
 	t.Helper()
 	first()
-	dir, err := classdata.Dir()
+	dir, err := spark.ClassDataDir()
 	assert.NoError(t, err)
 	for exec.Command("pgrep", "-f", "ArchiveClassesAtExit="+dir).Run() == nil { // a whole Spark job in the background
 		time.Sleep(time.Second)
@@ -95,7 +94,7 @@ func (m *master) run(t *testing.T, spark *sparkfixture.Spark, job string) {
 	cmd := fixture.Command(t.Context(), words[0], append(words[1:], job)...)
 	cmd.Env = m.env
 	began := time.Now()
-	out, err := logbuffer.Output(cmd)
+	out, err := testutil.CombinedOutput(cmd)
 	_, line, _ := strings.Cut(out, "finished at ")
 	var finished float64
 	if err != nil {
@@ -111,7 +110,7 @@ func (m *master) run(t *testing.T, spark *sparkfixture.Spark, job string) {
 // standalone starts Spark's own master with one worker, and returns its URL.
 func standalone(t *testing.T, spark *sparkfixture.Spark) string {
 	t.Helper()
-	at := port.Addr(t)
+	at := netutil.ReserveAddr(t)
 	_, number, _ := strings.Cut(at, ":")
 	class, env := filepath.Join(spark.Home(), "bin", "spark-class"), append(spark.Env(), "SPARK_DAEMON_MEMORY=256m")
 	run(t, env, class, "org.apache.spark.deploy.master.Master", "--host", "127.0.0.1", "--port", number, "--webui-port", "0")

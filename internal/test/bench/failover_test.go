@@ -7,11 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -91,9 +90,9 @@ func hang(t *testing.T) failover {
 }
 
 func cutOff(t *testing.T) failover {
-	network := netns.Require(t, 3)
+	network := fixture.RequireNamespaceNetwork(t, 3)
 	mesos := localmesos.ForTest(t, localmesos.Options{Resources: tooSmall})
-	forward, err := netns.Forward(network.Gateway(), mesos.Addr())
+	forward, err := fixture.Forward(network.Gateway(), mesos.Addr())
 	assert.NoError(t, err)
 	t.Cleanup(forward.Close)
 	c := start(t, devcluster.Options{

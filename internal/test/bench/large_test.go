@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
@@ -128,10 +128,9 @@ func startLarge(t *testing.T, binary string, agents int, size scale.Drivers) *la
 	assert.NoError(t, scale.Archive(&archive, state))
 	l.client = l.connect(l.leader())
 	assert.NoError(t, l.client.RestoreSnapshot(t.Context(), &archive))
-	plan, err := l.client.ResumePlan(t.Context())
-	assert.NoError(t, err)
-	_, err = l.client.Resume(t.Context(), plan.Pause)
-	assert.NoError(t, err)
+	if binary == program { // a restore does not pause release 0.9.0
+		resume(t, l.client)
+	}
 	t.Log("restored")
 	l.followApplications()
 	until(t, "the executors", func() bool { return l.mesos.executors() == size.Applications*scale.Executors })
@@ -153,6 +152,14 @@ func startLarge(t *testing.T, binary string, agents int, size scale.Drivers) *la
 	l.mesos.holdOffers()
 	t.Logf("ready; the leader is %+v", l.node)
 	return l
+}
+
+// resume ends the pause that follows a restore.
+func resume(t *testing.T, operator *client.Client) {
+	plan, err := operator.ResumePlan(t.Context())
+	assert.NoError(t, err)
+	_, err = operator.Resume(t.Context(), plan.Pause)
+	assert.NoError(t, err)
 }
 
 func (l *large) connect(node int) *client.Client {

@@ -11,15 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
 
 const (
@@ -111,8 +109,8 @@ func ours(t *testing.T, build string, delay time.Duration) system {
 
 // sparks is Spark's own dispatcher, with a real Mesos and ZooKeeper.
 func sparks(t *testing.T) system {
-	mesos, zooKeeper := realmesos.Require(t, realmesos.Options{Resources: tooSmall}), zkfixture.Require(t)
-	d := upstream.Require(t, upstream.Options{
+	mesos, zooKeeper := realmesos.Require(t, realmesos.Options{Resources: tooSmall}), fixture.RequireZooKeeper(t)
+	d := sparkfixture.RequireDispatcher(t, sparkfixture.DispatcherOptions{
 		Master: mesos.Addr(), ZooKeeper: zooKeeper.Addr(), Dir: "/bench",
 		WorkDir: t.TempDir(), Conf: []string{"spark.mesos.maxDrivers=10000000", "spark.mesos.retainedDrivers=10000000"},
 	})
@@ -166,7 +164,7 @@ func send(t *testing.T, l loadgen.Load, s sender) *loadgen.Stats {
 func three(t *testing.T, node func(i int, peers, clients []string) int, leads func(url string) bool) (leader string, pids []int) {
 	var peers, clients []string
 	for range 3 {
-		peers, clients = append(peers, port.Addr(t)), append(clients, port.Addr(t))
+		peers, clients = append(peers, netutil.ReserveAddr(t)), append(clients, netutil.ReserveAddr(t))
 	}
 	for i := range 3 {
 		pids = append(pids, node(i, peers, clients))

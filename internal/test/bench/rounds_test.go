@@ -13,7 +13,7 @@ func TestRealRounds(t *testing.T) {
 		return released.Build(t.TempDir(), released.Last.Commit, "./cmd/ha-dispatcher")
 	})
 	table := newTable(t, "rounds")
-	table.file = "" // it guards the planner's cost, and tells users nothing
+	table.files = nil // it guards the planner's cost, and tells users nothing
 	clusters := []*large{startLarge(t, program, *agents, sizeFor(*agents)), startLarge(t, old, *agents, sizeFor(*agents))}
 	for range *turns*4 - 1 {
 		for _, l := range clusters {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
@@ -58,6 +58,7 @@ func atScale(t *testing.T, d scale.Drivers) []any {
 	assert.NoError(t, err)
 	defer operator.Close()
 	assert.NoError(t, operator.RestoreSnapshot(t.Context(), &archive))
+	resume(t, operator)
 	var starts, searches []time.Duration
 	for i := range 3 {
 		known(i)

@@ -18,11 +18,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 const mapTasks, reduceTasks = 16, 8
@@ -92,7 +91,7 @@ func shuffleJVM(spark *sparkfixture.Spark, classes string) []string {
 
 // compareShuffles measures the services, with TLS unless secure is nil, and returns the rows of a table.
 func compareShuffles(t *testing.T, secure *tls.Config, services ...shuffleService) [][]any {
-	files := &blocks.Location{Dirs: []string{filepath.Join(t.TempDir(), "blockmgr-bench")}, SubDirs: 64}
+	files := filepath.Join(t.TempDir(), "blockmgr-bench")
 	shuffles := make(map[string]int32) // by the type of request
 	var loads []load
 	for i, size := range []int{4 << 10, 64 << 10, 1 << 20} {
@@ -101,10 +100,10 @@ func compareShuffles(t *testing.T, secure *tls.Config, services ...shuffleServic
 		writeShuffle(t, files, i, size)
 	}
 	service := func(name string, command func(port string) []string) system {
-		addr := port.Addr(t)
+		addr := netutil.ReserveAddr(t)
 		_, number, _ := net.SplitHostPort(addr)
 		s := system{name: name, pids: []int{run(t, []string{"SPARK_LOCAL_IP=127.0.0.1"}, command(number)...)}}
-		register := wire.RegisterExecutor{AppID: "bench", ExecID: "1", LocalDirs: files.Dirs, SubDirs: int32(files.SubDirs),
+		register := shufflewire.RegisterExecutor{AppID: "bench", ExecID: "1", LocalDirs: []string{files}, SubDirs: 1,
 			ShuffleManager: "org.apache.spark.shuffle.sort.SortShuffleManager"}
 		until(t, name, func() bool {
 			c, err := dialShuffle(addr, secure)
@@ -137,16 +136,15 @@ func compareShuffles(t *testing.T, secure *tls.Config, services ...shuffleServic
 	return rows
 }
 
-// writeShuffle writes the map outputs of a shuffle.
-func writeShuffle(t *testing.T, files *blocks.Location, shuffle, size int) {
+// writeShuffle writes the map outputs of a shuffle into an executor's directory, which has one subdirectory.
+func writeShuffle(t *testing.T, files string, shuffle, size int) {
 	index := make([]byte, 8)
 	for r := range reduceTasks {
 		index = binary.BigEndian.AppendUint64(index, uint64((r+1)*size))
 	}
 	for m := range mapTasks {
 		for kind, content := range map[string][]byte{"index": index, "data": make([]byte, reduceTasks*size)} {
-			dir, name := files.Find(fmt.Sprintf("shuffle_%d_%d_0.%s", shuffle, m, kind))
-			path := filepath.Join(dir, name)
+			path := filepath.Join(files, "00", fmt.Sprintf("shuffle_%d_%d_0.%s", shuffle, m, kind))
 			assert.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 			assert.NoError(t, os.WriteFile(path, content, 0o644))
 		}
@@ -157,7 +155,7 @@ func writeShuffle(t *testing.T, files *blocks.Location, shuffle, size int) {
 // each map, and then all its chunks at once.
 type shuffleClient struct {
 	net.Conn
-	frames  *wire.Reader
+	frames  *shufflewire.Reader
 	shuffle int32
 }
 
@@ -166,7 +164,7 @@ func dialShuffle(addr string, secure *tls.Config) (*shuffleClient, error) {
 	if err == nil && secure != nil {
 		c = tls.Client(c, secure)
 	}
-	return &shuffleClient{Conn: c, frames: wire.NewReader(bufio.NewReaderSize(c, 256<<10), 1<<30, nil)}, err
+	return &shuffleClient{Conn: c, frames: shufflewire.NewReader(bufio.NewReaderSize(c, 256<<10), 1<<30, nil)}, err
 }
 
 func (c *shuffleClient) Close() { _ = c.Conn.Close() }
@@ -177,19 +175,20 @@ func (c *shuffleClient) Send(_ context.Context, n int) (kind string, err error) 
 	for m := range mapTasks {
 		from, what = append(from, int64(m)), append(what, []int32{int32(n % reduceTasks)})
 	}
-	m, err := c.call(wire.NewFetchShuffleBlocks("bench", "1", c.shuffle, from, what, false))
+	m, err := c.call(shufflewire.NewFetchShuffleBlocks("bench", "1", c.shuffle, from, what, false))
 	if err != nil {
 		return "", err
 	}
 	var requests []byte
 	for i := range mapTasks {
-		requests = wire.AppendFrame(requests, wire.Frame{Type: wire.ChunkFetchRequest, StreamID: m.(wire.StreamHandle).StreamID, ChunkIndex: int32(i)})
+		requests = shufflewire.AppendFrame(requests, shufflewire.Frame{Type: shufflewire.ChunkFetchRequest,
+			StreamID: m.(shufflewire.StreamHandle).StreamID, ChunkIndex: int32(i)})
 	}
 	if _, err := c.Write(requests); err != nil {
 		return "", err
 	}
 	for range mapTasks {
-		if f, err := c.frames.Next(); err != nil || f.Type != wire.ChunkFetchSuccess {
+		if f, err := c.frames.Next(); err != nil || f.Type != shufflewire.ChunkFetchSuccess {
 			return "", fmt.Errorf("%v %s: %w", f.Type, f.Error, err)
 		}
 	}
@@ -197,16 +196,17 @@ func (c *shuffleClient) Send(_ context.Context, n int) (kind string, err error) 
 }
 
 // call sends a message and returns the response.
-func (c *shuffleClient) call(m wire.Message) (wire.Message, error) {
-	if _, err := c.Write(wire.AppendFrame(nil, wire.Frame{Type: wire.RPCRequest, RequestID: 1, Body: wire.AppendMessage(nil, m)})); err != nil {
+func (c *shuffleClient) call(m shufflewire.Message) (shufflewire.Message, error) {
+	if _, err := c.Write(shufflewire.AppendFrame(nil,
+		shufflewire.Frame{Type: shufflewire.RPCRequest, RequestID: 1, Body: shufflewire.AppendMessage(nil, m)})); err != nil {
 		return nil, err
 	}
 	f, err := c.frames.Next()
-	if err != nil || f.Type != wire.RPCResponse {
+	if err != nil || f.Type != shufflewire.RPCResponse {
 		return nil, fmt.Errorf("%v %s: %w", f.Type, f.Error, err)
 	}
 	if len(f.Body) == 0 {
 		return nil, nil
 	}
-	return wire.DecodeMessage(bytes.Clone(f.Body))
+	return shufflewire.DecodeMessage(bytes.Clone(f.Body))
 }

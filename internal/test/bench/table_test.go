@@ -50,7 +50,7 @@ func ratio(a, b []float64) string {
 type table struct {
 	t      *testing.T
 	name   string
-	file   string // in which it stands between <!-- name --> and <!-- /name -->; empty: it is only printed
+	files  []string // one has it between <!-- name --> and <!-- /name -->; with none, it is only printed
 	before usage
 	err    error
 
@@ -60,7 +60,8 @@ type table struct {
 // newTable starts to watch what else the machine does.
 func newTable(t *testing.T, name string) *table {
 	before, err := readUsage(os.DirFS("/proc"), root)
-	return &table{t: t, name: name, file: *write, before: before, err: err}
+	files := strings.FieldsFunc(*write, func(r rune) bool { return r == ',' })
+	return &table{t: t, name: name, files: files, before: before, err: err}
 }
 
 // note adds programs or libraries with their versions to the line beneath the table.
@@ -72,18 +73,18 @@ func (b *table) note(versions ...string) {
 	}
 }
 
-// publish prints the table, whose first row is the header, replaces it in the file, and redraws the chart.
+// publish prints the table, whose first row is the header, replaces it in its file, and redraws the chart.
 func (b *table) publish(rows [][]any) {
 	b.t.Helper()
 	after, err := readUsage(os.DirFS("/proc"), root)
 	share := after.othersSince(b.before)
 	text := markdown(rows, share, b.versions)
 	fmt.Print(text)
-	if b.file != "" && !b.t.Failed() {
+	if len(b.files) > 0 && !b.t.Failed() {
 		assert.NoError(b.t, b.err)
 		assert.NoError(b.t, err)
 		assert.NoError(b.t, b.replace(text, share))
-		assert.NoError(b.t, writeChart(b.file))
+		assert.NoError(b.t, writeChart(b.files[0]))
 	}
 }
 
@@ -111,17 +112,18 @@ func (b *table) replace(text string, share float64) error {
 		return fmt.Errorf("the table %q was not written: other work took %.1f %% of the processors, and at most %v %% is allowed; stop that work and measure again",
 			b.name, share, *others)
 	}
-	old, err := os.ReadFile(b.file)
-	if err != nil {
-		return err
-	}
 	begin, end := "<!-- "+b.name+" -->\n", "<!-- /"+b.name+" -->"
-	head, rest, found := strings.Cut(string(old), begin)
-	_, tail, closed := strings.Cut(rest, end)
-	if !found || !closed {
-		return fmt.Errorf("%s has no place for this table: %s%s", b.file, begin, end)
+	for _, file := range b.files {
+		old, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		head, rest, _ := strings.Cut(string(old), begin)
+		if _, tail, found := strings.Cut(rest, end); found {
+			return os.WriteFile(file, []byte(head+begin+text+end+tail), 0o644)
+		}
 	}
-	return os.WriteFile(b.file, []byte(head+begin+text+end+tail), 0o644)
+	return fmt.Errorf("none of %v has a place for this table: %s%s", b.files, begin, end)
 }
 
 func TestARatioIsComputedFromThePrintedFigures(t *testing.T) {
@@ -141,15 +143,17 @@ func TestARatioHasTwoSignificantDigits(t *testing.T) {
 }
 
 func TestATableFromABusyMachineIsNotWritten(t *testing.T) {
-	b := &table{name: "x", file: filepath.Join(t.TempDir(), "page.md")}
-	assert.NoError(t, os.WriteFile(b.file, []byte("a\n<!-- x -->\nold\n<!-- /x -->\nz\n"), 0o600))
+	other, file := filepath.Join(t.TempDir(), "other.md"), filepath.Join(t.TempDir(), "page.md")
+	b := &table{name: "x", files: []string{other, file}}
+	assert.NoError(t, os.WriteFile(other, []byte("<!-- y -->\n<!-- /y -->\n"), 0o600))
+	assert.NoError(t, os.WriteFile(file, []byte("a\n<!-- x -->\nold\n<!-- /x -->\nz\n"), 0o600))
 	for _, c := range []struct {
 		share   float64
 		want    string
 		refused bool
 	}{{*others + 1, "old", true}, {*others, "new", false}} {
 		err := b.replace("new\n", c.share)
-		page, _ := os.ReadFile(b.file)
+		page, _ := os.ReadFile(file)
 		if (err != nil) != c.refused {
 			t.Errorf("with a share of %v %%: got the error %v, want a refusal: %t", c.share, err, c.refused)
 		} else if want := "a\n<!-- x -->\n" + c.want + "\n<!-- /x -->\nz\n"; string(page) != want {

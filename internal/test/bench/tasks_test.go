@@ -15,13 +15,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 //go:embed EmptyTasks.java
@@ -65,7 +64,7 @@ func TestRealTasks(t *testing.T) {
 		},
 		"upstream": func() *session {
 			mesos := manyCores(t)
-			env := fixture.Require(t, func() ([]string, error) { return upstream.DriverEnv(t.Context()) })
+			env := fixture.Require(t, func() ([]string, error) { return sparkfixture.DriverEnv(t.Context()) })
 			s := &session{name: "Spark's own fine-grained backend", mesos: processesWith(mesos.WorkDir())}
 			s.submit(t, spark, jar, env, "mesos://"+mesos.Addr(), fine)
 			return s
@@ -107,7 +106,7 @@ func TestRealTasks(t *testing.T) {
 		rows = append(rows, row)
 	}
 	if len(all) < len(backends) {
-		table.file = ""
+		table.files = nil
 	}
 	table.publish(rows)
 }
@@ -248,7 +247,7 @@ func (s *session) submit(t *testing.T, spark *sparkfixture.Spark, jar string, en
 	}
 	cmd := fixture.Command(t.Context(), spark.SubmitPath(), append(words, jar, s.dir)...)
 	cmd.Env, cmd.Stderr = append(env, "SESSION="+s.dir), os.Stderr
-	procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
+	testutil.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
 	jobs, err := cmd.StdinPipe()
 	assert.NoError(t, err)
 	out, err := cmd.StdoutPipe()

@@ -22,6 +22,7 @@ func TestRealCompatibleCommands(t *testing.T) {
 
 var (
 	flagRow      = regexp.MustCompile("(?m)^\\| `(?:(-\\w), )?(--[\\w-]+) ?([^`]*)` \\| (.*) \\|$")
+	flagInUsage  = regexp.MustCompile(`\[(--[\w-]+) ?(\w*)\]`)
 	otherName    = regexp.MustCompile("also `(--[\\w-]+)`")
 	aliasLine    = regexp.MustCompile(`(?m)^Also called (.*)`)
 	plainDefault = regexp.MustCompile(`\(default ("[^"]*"|\S+)\)$`)
@@ -41,8 +42,8 @@ func commands(page string) surface {
 		if !strings.Contains(unconnected, "`"+command+"`") {
 			s[command+" connects"] = ""
 		}
-		if strings.Contains(section, "[--json]") {
-			s[command+" --json"] = ""
+		for _, flag := range flagInUsage.FindAllStringSubmatch(section, -1) {
+			s[command+" "+flag[1]] = flag[2]
 		}
 		for _, alias := range captures(codeSpan, strings.Join(captures(aliasLine, section), "")) {
 			s[command+" "+alias] = ""

@@ -15,12 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // The ledger of the last release stands for any service. It is built with the library of that release, and with today's.
@@ -97,10 +96,10 @@ func (l ledger) serve(t *testing.T, caller ledger) surface {
 	assert.NoError(t, os.WriteFile(dir.path("tokens"), []byte("admin:"+adminToken+"\n"), 0o600))
 	webhook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(webhook.Close)
-	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", port.Addr(t), port.Addr(t), port.Addr(t))
+	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", netutil.ReserveAddr(t), netutil.ReserveAddr(t), netutil.ReserveAddr(t))
 	var urls []string
 	for _, id := range []string{"n1", "n2", "n3"} {
-		address := port.Addr(t)
+		address := netutil.ReserveAddr(t)
 		urls = append(urls, "http://"+address)
 		dir.start(t, l.service, "-node-id", id, "-data-dir", id, "-peers", peers, "-http-addr", address, "-token-file", "tokens",
 			"-webhook", webhook.URL, "-backup-dir", id+"-backups")
@@ -122,7 +121,7 @@ func (l ledger) serve(t *testing.T, caller ledger) surface {
 	}
 
 	for _, url := range urls {
-		wait.Until(t, url+" to be ready", func() bool { _, err := get(t, url+"/readyz"); return err == nil })
+		testutil.WaitUntil(t, url+" to be ready", func() bool { _, err := get(t, url+"/readyz"); return err == nil })
 	}
 	assert.Contains(t, operate("status"), "n1", "n2", "n3")
 	operate("backup empty")
@@ -145,7 +144,7 @@ func (l ledger) serve(t *testing.T, caller ledger) surface {
 		restore += " -allow-unpaused"
 	}
 	operate(restore)
-	wait.Until(t, "the restore to empty the account", func() bool {
+	testutil.WaitUntil(t, "the restore to empty the account", func() bool {
 		account, _ := get(t, urls[0]+"/accounts/alice")
 		return strings.Contains(account, `"Available":0`)
 	})
@@ -154,7 +153,7 @@ func (l ledger) serve(t *testing.T, caller ledger) surface {
 
 // start runs a program until the test ends.
 func (r tree) start(t *testing.T, program string, args ...string) {
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	cmd := r.command(t, ".", program, args...)
 	cmd.Stderr = &log
 	assert.NoError(t, cmd.Start())

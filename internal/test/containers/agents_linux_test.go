@@ -11,12 +11,12 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // The tests in this file run jobs in an image, under the Docker containerizer of a real Mesos.
@@ -64,7 +64,7 @@ func TestRealDriverInAnImageGetsSIGTERM(t *testing.T) {
 		assert.NoError(t, os.WriteFile("bin/spark-submit", []byte(script), 0o755))
 		id := submit(t, "--conf", "spark.mesos.executor.docker.volumes="+assert.Must(filepath.Abs("bin"))+":/opt/spark/bin:ro",
 			"--class", sparkfixture.MainClass, appInImage)
-		wait.Until(t, "the driver's output", func() bool {
+		testutil.WaitUntil(t, "the driver's output", func() bool {
 			out, _ := fixture.Command(t.Context(), cli, "logs", id).Output() // fails until there is a sandbox
 			return strings.Contains(string(out), "started")
 		})
@@ -199,7 +199,7 @@ func driver(t *testing.T, id string) (d api.Driver) {
 // awaitEnd waits until a driver has ended, which must be in this state.
 func awaitEnd(t *testing.T, id, state string) (d api.Driver) {
 	t.Helper()
-	wait.Until(t, id+" to end", func() bool {
+	testutil.WaitUntil(t, id+" to end", func() bool {
 		d = driver(t, id)
 		return d.FinishedAt != nil
 	})
@@ -211,6 +211,6 @@ func awaitEnd(t *testing.T, id, state string) (d api.Driver) {
 func awaitFailure(t *testing.T, id string) string {
 	t.Helper()
 	awaitEnd(t, id, "FAILED")
-	wait.Until(t, "the cause of the failure of "+id, func() bool { return driver(t, id).Attempts[0].Failure != nil })
+	testutil.WaitUntil(t, "the cause of the failure of "+id, func() bool { return driver(t, id).Attempts[0].Failure != nil })
 	return driver(t, id).Reason
 }

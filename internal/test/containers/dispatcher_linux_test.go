@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // cli is the program outside the containers, which serves as the client and as Mesos.
@@ -124,7 +124,7 @@ func awaitHealth(t *testing.T) {
 	t.Helper()
 	var report []byte
 	defer func() { t.Logf("cluster health: %s", report) }()
-	wait.Until(t, "a healthy cluster", func() bool {
+	testutil.WaitUntil(t, "a healthy cluster", func() bool {
 		requireRunning(t, nodes...)
 		var err error
 		report, err = fixture.Command(t.Context(), cli, "cluster", "health").CombinedOutput()

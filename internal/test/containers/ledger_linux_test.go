@@ -2,12 +2,13 @@ package containers
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const ledgerURL = "http://127.0.0.1:8301"
@@ -20,13 +21,18 @@ func TestRealContainersOfTheLedgerKeepADeposit(t *testing.T) {
 	}, func() {
 		t.Setenv("DOCKER_BUILDKIT", "1")
 		run(t, "docker", "build", "-t", "ledger:1", ".")
+		const token = "the-token-of-a-shop"
+		assert.NoError(t, os.WriteFile("clients", []byte("shop:"+token+"\n"), 0o644)) //nolint:gosec // the container has another user
+		curl := func(args ...string) string {
+			return run(t, "curl", append([]string{"-sS", "--fail-with-body", "--oauth2-bearer", token}, args...)...)
+		}
 		startLedger(t)
-		run(t, "curl", "-sS", "--fail-with-body", "-H", "Idempotency-Key: 1", "-d", `{"Account": "alice", "Cents": 700}`, ledgerURL+"/deposits")
+		curl("-H", "Idempotency-Key: 1", "-d", `{"Account": "alice", "Cents": 700}`, ledgerURL+"/deposits")
 
 		stopAndRemove(t, "ledger")
 		startLedger(t)
 		var account struct{ Available int }
-		assert.NoError(t, json.Unmarshal([]byte(run(t, "curl", "-sS", "--fail-with-body", ledgerURL+"/accounts/alice")), &account))
+		assert.NoError(t, json.Unmarshal([]byte(curl(ledgerURL+"/accounts/alice")), &account))
 		assert.Equal(t, "the balance", account.Available, 700)
 	})
 }
@@ -37,8 +43,9 @@ func startLedger(t *testing.T) {
 	t.Helper()
 	run(t, "docker", "run", "--detach", "--name=ledger", "--network=host", "--volume=ledger-data:/var/lib/ledger",
 		"--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges",
-		"ledger:1", "-node-id=n1", "-data-dir=/var/lib/ledger/data", "-peers=n1=127.0.0.1:7301")
-	wait.Until(t, "the ledger to be ready", func() bool {
+		"--volume="+assert.Must(filepath.Abs("clients"))+":/etc/ledger/clients:ro",
+		"ledger:1", "-client-token-file=/etc/ledger/clients", "-node-id=n1", "-data-dir=/var/lib/ledger/data", "-peers=n1=127.0.0.1:7301")
+	testutil.WaitUntil(t, "the ledger to be ready", func() bool {
 		requireRunning(t, "ledger")
 		return fixture.Run(t.Context(), "curl", "--fail", ledgerURL+"/readyz") == nil
 	})

@@ -55,9 +55,12 @@ func (j *sparkJobs) submitOne(ctx context.Context, address, job string) (string,
 	}
 	args = append(args, j.spark.AppJar(), "4", "0", j.scenario.journalFile(job), marker, j.scenario.releaseFile())
 	out, err := j.spark.Submit(ctx, args...)
-	found := submissionIDPattern.FindStringSubmatch(out)
-	if err != nil || found == nil {
+	if err != nil {
 		return "", fmt.Errorf("spark-submit of the %s driver: %w\n%s", job, err, out)
+	}
+	found := submissionIDPattern.FindStringSubmatch(out)
+	if found == nil {
+		return "", fmt.Errorf("spark-submit of the %s driver printed no ID:\n%s", job, out)
 	}
 	j.scenario.detail("spark-submit %s … %s → %s", strings.Join(args[:4], " "), job, found[1])
 	return found[1], j.scenario.linkJournal(job, found[1])

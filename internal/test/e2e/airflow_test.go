@@ -17,11 +17,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const airflowProvider = "apache-airflow-providers-apache-spark==6.3.4"
@@ -276,7 +276,7 @@ func (k airflowTask) checkLink(t *testing.T, c *cluster) {
 // checkTokenIsHidden searches command lines, and Airflow's logs and database.
 func (a *airflowInstallation) checkTokenIsHidden(t *testing.T) {
 	t.Helper()
-	all, err := procs.List()
+	all, err := testutil.Processes()
 	assert.NoError(t, err)
 	for _, p := range all {
 		if strings.Contains(p.Command, a.token) {

@@ -25,13 +25,13 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // Drivers can be selected by flags. Nothing is killed without a confirmation, or by a
@@ -505,7 +505,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		t.Errorf("failure event = %+v, want executor 'commands' on agent %s", f, s.Agent)
 	}
 	eventually(t, "the task of the dead executor to end", func() string {
-		if procs.Alive(task) {
+		if testutil.IsAlive(task) {
 			return "it is running"
 		}
 		return ""

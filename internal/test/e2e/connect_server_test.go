@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
@@ -20,7 +20,7 @@ func TestRealConnectServerOutlivesItsDriver(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.Require4(t)
 	pythonPath := fixture.Require(t, func() (string, error) { return spark.ConnectPath(t.Context()) })
-	_, connectPort, _ := strings.Cut(port.Addr(t), ":")
+	_, connectPort, _ := strings.Cut(netutil.ReserveAddr(t), ":")
 	resources := "cpus:8;mem:8192;disk:8192;ports:[" + connectPort + "-" + connectPort + "]"
 	c := start(t, devcluster.Options{Nodes: 1, Agents: 1, Resources: resources})
 	c.ready(t)

@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // However dev ends, no node, Mesos or driver is left running.
@@ -56,7 +56,7 @@ func TestDevLeavesNothingRunning(t *testing.T) {
 func TestDevStartsAKilledNodeAgain(t *testing.T) {
 	t.Parallel()
 	cmd, info, dir := startDev(t)
-	written := cmd.Stderr.(*logbuffer.Buffer)
+	written := cmd.Stderr.(*testutil.LogBuffer)
 	if err := syscall.Kill(info.Nodes[1].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -91,6 +91,16 @@ func TestDevStartsAKilledNodeAgain(t *testing.T) {
 	if n := strings.Count(written.String(), "starts again"); n != 1 {
 		t.Errorf("%d nodes were started again:\n%s", n, written)
 	}
+}
+
+func TestDevRefusesTheDirectoryOfARunningOne(t *testing.T) {
+	t.Parallel()
+	_, _, dir := startDev(t)
+	code, output := run(t, "dev", "--port", "0", "--webui-port", "0", "--data-dir", dir)
+	assert.Equal(t, "the exit code", code, 1)
+	assert.Contains(t, output, "another 'ha-dispatcher dev' is running")
+	_, err := os.Stat(filepath.Join(dir, "dev.json"))
+	assert.NoError(t, err)
 }
 
 // If a port is in use, the start fails, even if the program on that port is a

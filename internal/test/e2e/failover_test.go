@@ -20,10 +20,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -112,11 +112,11 @@ func (s *story) submitUntil(t *testing.T, node int, done func() bool) {
 // A firewall on the leader's host drops connections in one direction, and stays. Submissions through
 // the other nodes are accepted nevertheless, and their drivers run.
 func TestRealLeaderBehindAFirewallIsReplaced(t *testing.T) {
-	net := netns.Require(t, 3)
+	net := fixture.RequireNamespaceNetwork(t, 3)
 	dir := shortDir(t)
 	spark := installSpark(t, dir)
 	mesos := localmesos.ForTest(t, localmesos.Options{Agents: 2, Resources: agentResources, WorkDir: dir + "/mesos"})
-	forward, err := netns.Forward(net.Gateway(), address(mesos.URL()))
+	forward, err := fixture.Forward(net.Gateway(), address(mesos.URL()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestRealLeaderBehindAFirewallIsReplaced(t *testing.T) {
 		Place: func(k int) (string, []string) { return net.Addr(k), net.Command(k) },
 	}, net.Prefix()))
 	s := &story{cluster: c, journal: newJournal(dir), spark: spark}
-	for _, which := range []netns.Connections{netns.Incoming, netns.Outgoing} {
+	for _, which := range []fixture.Connections{fixture.Incoming, fixture.Outgoing} {
 		leader := c.ready(t)
 		unblock, err := net.Block(leader, which)
 		if err != nil {

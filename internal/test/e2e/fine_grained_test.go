@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/batchfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -164,10 +164,10 @@ func TestRealFineGrainedModeDeliversTasksAndResultsOfAnySize(t *testing.T) {
 // slowUplinks makes drivers reach the nodes over links whose bytes per second can be limited.
 func (c *cluster) slowUplinks(t *testing.T) (limit func(rate int64)) {
 	t.Helper()
-	var links []*netns.Forwarder
+	var links []*fixture.Forwarder
 	c.uplinks = make(map[int]string)
 	for i := range c.nodes() {
-		link, err := netns.Forward("127.0.0.1", address(c.rest(i)))
+		link, err := fixture.Forward("127.0.0.1", address(c.rest(i)))
 		assert.NoError(t, err)
 		t.Cleanup(link.Close)
 		links, c.uplinks[i] = append(links, link), link.Addr()
@@ -216,11 +216,11 @@ func largestStatus(t *testing.T, master string) (size int) {
 // the failure of a task, because the notebook's jobs give up after one.
 func TestRealFineGrainedJobsOutliveEachFault(t *testing.T) {
 	t.Parallel()
-	spark, hosts := sparkfixture.Require(t), netns.Require(t, 3)
+	spark, hosts := sparkfixture.Require(t), fixture.RequireNamespaceNetwork(t, 3)
 	m := realmesos.Require(t, realmesos.Options{
 		Agents: 2, Separate: true, Resources: "cpus:3;mem:4096;disk:4096", Env: []string{"MESOS_AGENT_PING_TIMEOUT=3secs"},
 	})
-	forward, err := netns.Forward(hosts.Second(), m.Addr()) // the driver has the other address
+	forward, err := fixture.Forward(hosts.Second(), m.Addr()) // the driver has the other address
 	assert.NoError(t, err)
 	t.Cleanup(forward.Close)
 	c := start(t, devcluster.Options{

@@ -22,10 +22,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // airflowInstallation is a running Airflow with our operator, and the DAGs in testdata/airflow.
@@ -46,7 +46,7 @@ func airflowWithPostgreSQL(ctx context.Context) (string, error) {
 // startAirflow starts an API server and a scheduler, but no triggerer.
 func startAirflow(t *testing.T, python string, c *cluster) *airflowInstallation {
 	t.Helper()
-	address := port.Addr(t)
+	address := netutil.ReserveAddr(t)
 	a := &airflowInstallation{home: shortDir(t), python: python, url: "http://" + address, database: startAirflowDatabase(t)}
 	a.http = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: waitTimeout}
 	t.Cleanup(func() { a.killTasks(t) })
@@ -153,7 +153,7 @@ func (a *airflowInstallation) start(t *testing.T, args ...string) (group int) {
 // killTasks kills what a failed test leaves of this Airflow's tasks, which have their own process groups.
 func (a *airflowInstallation) killTasks(t *testing.T) {
 	t.Helper()
-	all, err := procs.List()
+	all, err := testutil.Processes()
 	assert.NoError(t, err)
 	for _, p := range all {
 		if strings.Contains(p.Env, "AIRFLOW_HOME="+a.home) {
@@ -403,7 +403,7 @@ func (k airflowTask) ran(t *testing.T, want int) {
 		t.Fatalf("two copies of the job of %s ran at once", k.dag)
 	}
 	eventuallyInAirflow(t, "the end of the job of "+k.dag, func() string {
-		if procs.Alive(starts[want-1]) {
+		if testutil.IsAlive(starts[want-1]) {
 			return "it is running"
 		}
 		return ""

@@ -16,11 +16,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -29,7 +28,7 @@ import (
 type campaign struct {
 	*story
 	t           *testing.T
-	net         *netns.Network
+	net         *fixture.NamespaceNetwork
 	mesos       *localmesos.Mesos
 	program     string
 	observer    *user
@@ -69,7 +68,7 @@ func newCampaign(t *testing.T, seed uint64, with setup) *campaign {
 	t.Helper()
 	fixture.RequireStrace(t)
 	const nodes, reserve = 3, 2
-	net := netns.Require(t, nodes+reserve)
+	net := fixture.RequireNamespaceNetwork(t, nodes+reserve)
 	program, err := buildWithClock()
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +84,7 @@ func newCampaign(t *testing.T, seed uint64, with setup) *campaign {
 		Resources: agentResources, WorkDir: dir + "/mesos", AgentOptions: []localmesos.AgentOptions{here, here},
 		FetchCAFile: agentsCA,
 	})
-	forward, err := netns.Forward(net.Second(), address(mesos.URL()))
+	forward, err := fixture.Forward(net.Second(), address(mesos.URL()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,13 +15,12 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // agentResources are enough for all drivers of a story at once.
@@ -270,8 +269,8 @@ func startDev(t *testing.T) (cmd *exec.Cmd, info devcluster.Info, dir string) {
 	t.Helper()
 	dir = shortDir(t)
 	cmd = exec.Command(binary(t), "dev", "--port", "0", "--webui-port", "0", "--data-dir", dir, "--resources", agentResources)
-	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGTERM)
-	cmd.Stderr = new(logbuffer.Buffer)
+	cmd.SysProcAttr = testutil.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGTERM)
+	cmd.Stderr = new(testutil.LogBuffer)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	}
 	goleak.VerifyTestMain(m,
 		// This goroutine starts children for as long as the process exists.
-		goleak.IgnoreAnyFunction("github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster.init.func1.1"),
+		goleak.IgnoreAnyFunction("github.com/ha-dispatcher/ha-dispatcher/internal/devcluster.init.func1.1"),
 		goleak.Cleanup(func(code int) {
 			os.RemoveAll(binaryDir())
 			os.Exit(code)
@@ -101,7 +101,7 @@ func eventually(t *testing.T, what string, problem func() string) {
 // environment or working directory.
 func processesOf(t *testing.T, text string) []string {
 	t.Helper()
-	all, err := procs.List()
+	all, err := testutil.Processes()
 	if err != nil {
 		t.Fatal(err)
 	}

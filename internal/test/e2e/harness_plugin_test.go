@@ -16,10 +16,10 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // pySpark is a driver in client mode, usually testdata/sumjob.py.
@@ -27,7 +27,7 @@ type pySpark struct {
 	t   *testing.T
 	dir string // of its notes
 	cmd *exec.Cmd
-	out logbuffer.Streams
+	out testutil.ProcessStreams
 	end chan struct{}
 }
 
@@ -319,7 +319,7 @@ type shuffleService struct {
 
 func startShuffleService(t *testing.T, conf ...string) *shuffleService {
 	t.Helper()
-	addr, pages := port.Addr(t), port.Addr(t)
+	addr, pages := netutil.ReserveAddr(t), netutil.ReserveAddr(t)
 	s := &shuffleService{t: t, port: addr[strings.LastIndex(addr, ":")+1:], pages: "http://" + pages}
 	args := []string{"shuffle-service", "--host", "127.0.0.1", "--port", s.port, "--webui-port", pages[strings.LastIndex(pages, ":")+1:], "--data-dir", t.TempDir()}
 	for _, pair := range append([]string{"spark.shuffle.cleaner.interval=1s"}, conf...) {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -266,7 +266,7 @@ func requireKerberos(t *testing.T) *kerberos {
 
 func startKerberos(t *testing.T) *kerberos {
 	t.Helper()
-	dir, addr := t.TempDir(), port.Addr(t)
+	dir, addr := t.TempDir(), netutil.ReserveAddr(t)
 	in := func(name string) string { return filepath.Join(dir, name) }
 	k := &kerberos{config: in("krb5.conf"), keytab: in("ann.keytab"), hadoop: dir, principal: "ann@HA.TEST"}
 	for name, text := range map[string]string{

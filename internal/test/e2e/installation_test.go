@@ -13,9 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestTheInstallationGuideSetsUpThreeNodes(t *testing.T) {
@@ -27,7 +26,7 @@ func TestTheInstallationGuideSetsUpThreeNodes(t *testing.T) {
 // Here, Mesos and the nodes have addresses that other machines could reach.
 func TestRealHostsAreSetUpByTheInstallationGuide(t *testing.T) {
 	t.Parallel()
-	net := netns.Require(t, 4)
+	net := fixture.RequireNamespaceNetwork(t, 4)
 	installThreeHosts(t, func(k int) (string, []string) { return net.Addr(k), net.Command(k) })
 }
 
@@ -74,11 +73,11 @@ func installThreeHosts(t *testing.T, place func(k int) (addr string, before []st
 		}
 		return string(out)
 	}
-	var logs []*logbuffer.Buffer
+	var logs []*testutil.LogBuffer
 	// serve runs a command without end.
 	serve := func(host, commands string) {
 		t.Helper()
-		cmd, log := on(context.WithoutCancel(t.Context()), host, commands), new(logbuffer.Buffer)
+		cmd, log := on(context.WithoutCancel(t.Context()), host, commands), new(testutil.LogBuffer)
 		logs = append(logs, log)
 		cmd.Stdout, cmd.Stderr = log, log
 		if err := cmd.Start(); err != nil {

@@ -19,9 +19,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // The commands for dev in the README and in first-spark-job.md run as printed, except for the ports, and for the
@@ -172,7 +171,7 @@ func (s tutorialStep) mismatch(got string) string {
 type tutorialReader struct {
 	dir, tmp string
 	dev      *exec.Cmd
-	terminal logbuffer.Buffer // what dev has printed
+	terminal testutil.LogBuffer // what dev has printed
 	nodes    map[string]tutorialNode
 	servers  []string
 	exports  string                  // the export commands so far
@@ -186,7 +185,7 @@ func (r *tutorialReader) startDev(t *testing.T, step tutorialStep) {
 	t.Helper()
 	r.dev = exec.Command(binary(t), "dev", "--port", "0", "--webui-port", "0")
 	r.dev.Env = append(os.Environ(), "TMPDIR="+r.tmp)
-	r.dev.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGTERM)
+	r.dev.SysProcAttr = testutil.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGTERM)
 	r.dev.Stdout, r.dev.Stderr = &r.terminal, &r.terminal
 	if err := r.dev.Start(); err != nil {
 		t.Fatal(err)

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
 
 // Three nodes use three masters that ZooKeeper elects, while four clients submit. No driver is lost, runs twice or gets stuck.
@@ -35,13 +35,13 @@ func TestRealElectedMastersFailUnderLoad(t *testing.T) {
 // electedMasters is a story whose nodes and agents find the leading master in ZooKeeper.
 type electedMasters struct {
 	*story
-	zk    *zkfixture.Server
+	zk    *fixture.ZooKeeper
 	mesos *realmesos.Mesos
 }
 
 func startElectedMasters(t *testing.T) *electedMasters {
 	t.Helper()
-	zk := zkfixture.Require(t)
+	zk := fixture.RequireZooKeeper(t)
 	url := "zk://mesos:secret@" + zk.Addr() + "/mesos"
 	mesos := realmesos.Require(t, realmesos.Options{ZooKeeper: url, Agents: 2, Resources: agentResources})
 	c := start(t, devcluster.Options{MesosURL: url})

@@ -24,14 +24,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
 )
 
@@ -48,9 +48,9 @@ while [ ! -e "$last" ]; do sleep 0.1; done
 // libmesos, with its drivers in a real ZooKeeper.
 type oldWorld struct {
 	mesos *realmesos.Mesos // authenticates reads
-	zk    *zkfixture.Server
+	zk    *fixture.ZooKeeper
 	home  string // of the fake Spark, on the agents
-	*upstream.Dispatcher
+	*sparkfixture.Dispatcher
 }
 
 var mesosReader = url.UserPassword("reader", "hunter2")
@@ -67,7 +67,7 @@ func startOldWorld(t *testing.T) *oldWorld {
 	}
 	mesos := realmesos.Require(t, realmesos.Options{Agents: 2, Resources: agentResources, Standby: true, Reader: mesosReader, Env: []string{
 		"MESOS_AUTHENTICATE_HTTP_READONLY=true", "MESOS_CREDENTIALS=file://" + credentials, "MESOS_HTTP_CREDENTIALS=file://" + credentials}})
-	w := &oldWorld{mesos: mesos, zk: zkfixture.Require(t), home: shortDir(t)}
+	w := &oldWorld{mesos: mesos, zk: fixture.RequireZooKeeper(t), home: shortDir(t)}
 	submit := filepath.Join(w.home, "bin", "spark-submit")
 	if err := os.MkdirAll(filepath.Dir(submit), 0o755); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func startOldWorld(t *testing.T) *oldWorld {
 
 func (w *oldWorld) startDispatcher(t *testing.T) {
 	t.Helper()
-	w.Dispatcher = upstream.Require(t, upstream.Options{
+	w.Dispatcher = sparkfixture.RequireDispatcher(t, sparkfixture.DispatcherOptions{
 		Master: w.mesos.Addr(), ZooKeeper: w.zk.Addr(), Dir: "/chroot/old", WorkDir: w.home,
 	})
 }
@@ -169,7 +169,7 @@ func startedOnce(file string) string {
 	if len(pids) != 1 {
 		return fmt.Sprintf("started as %v", pids)
 	}
-	if pid, _ := strconv.Atoi(pids[0]); !procs.Alive(pid) {
+	if pid, _ := strconv.Atoi(pids[0]); !testutil.IsAlive(pid) {
 		return "process " + pids[0] + " has ended"
 	}
 	return ""
@@ -206,9 +206,9 @@ func migrate(t *testing.T, args []string) (code int, r zkmigrate.Report, said st
 
 // storeTree writes the data of Spark 3.5.1's dispatcher to ZooKeeper, plus an
 // invalid node.
-func storeTree(t *testing.T, zk *zkfixture.Server, dir string) {
+func storeTree(t *testing.T, zk *fixture.ZooKeeper, dir string) {
 	t.Helper()
-	file, err := os.Open("../../program/zookeeper/zkmigrate/testdata/tree-3.5.1.tar.gz")
+	file, err := os.Open("../../zookeeper/zkmigrate/testdata/tree-3.5.1.tar.gz")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +217,7 @@ func storeTree(t *testing.T, zk *zkfixture.Server, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{zk.Addr()}})
+	c, err := zookeeper.Dial(t.Context(), zookeeper.Config{Servers: []string{zk.Addr()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +231,7 @@ func storeTree(t *testing.T, zk *zkfixture.Server, dir string) {
 			if i == len(at) {
 				content = data
 			}
-			if err := c.Create(at[:i], content); err != nil && !errors.Is(err, zkconn.ErrNodeExists) {
+			if err := c.Create(at[:i], content); err != nil && !errors.Is(err, zookeeper.ErrNodeExists) {
 				t.Fatal(err)
 			}
 		}
@@ -258,7 +258,7 @@ func storeTree(t *testing.T, zk *zkfixture.Server, dir string) {
 // repeated, and that no password is visible.
 func TestTheMigrateCommandImportsFromARealZooKeeper(t *testing.T) {
 	t.Parallel()
-	zk := zkfixture.Require(t)
+	zk := fixture.RequireZooKeeper(t)
 	storeTree(t, zk, "/spark/old")
 	const password = "s3cretpass"
 	from := "zk://keeper:" + password + "@" + zk.Addr() + "/spark"
@@ -502,7 +502,7 @@ func (m *migration) workWithTheCluster(t *testing.T) {
 func (m *migration) rollBack(t *testing.T) {
 	m.expect(t, m.args("--rollback", "--dry-run"), 0, "won't know: 1", "newcomer")
 	m.stopNodes(t)
-	nowhere, err := port.Reserve()
+	nowhere, err := netutil.ReservePort()
 	if err != nil {
 		t.Fatal(err)
 	}

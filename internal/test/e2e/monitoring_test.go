@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
@@ -76,13 +76,20 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	used := regexp.MustCompile(`\b(instance:)?(ha_dispatcher|process)_\w+`).FindAllString(string(alerts)+strings.Join(queries(t), "\n"), -1)
 	slices.Sort(used)
 	for _, name := range slices.Compact(used) {
-		if strings.Contains(string(alerts), "record: "+name+"\n") || name == lastMissed {
+		if strings.Contains(string(alerts), "record: "+name+"\n") || name == lastMissed || isOfAService(t, name) {
 			continue
 		}
 		if !strings.Contains(string(metrics), "\n"+name+"{") && !strings.Contains(string(metrics), "\n"+name+" ") {
 			t.Errorf("no node has %s", name)
 		}
 	}
+}
+
+// isOfAService reports whether the manual lists a metric among those that only a service on the library has.
+func isOfAService(t *testing.T, metric string) bool {
+	name := regexp.MustCompile(`^ha_dispatcher_raftstore_(?:outbox_)?(\w+?)(?:_bucket|_count)?$`).FindStringSubmatch(metric)
+	tables := monitoringFile(t, "../library/services.md") + monitoringFile(t, "../library/outbox.md")
+	return name != nil && regexp.MustCompile("(?m)^\\| [^|]*`"+name[1]+"`").MatchString(tables)
 }
 
 func TestEveryAlertFiresInATestOfTheRules(t *testing.T) {
@@ -163,7 +170,7 @@ func (c *cluster) monitor(t *testing.T, program string) string {
 			t.Fatal(err)
 		}
 	}
-	addr := port.Addr(t)
+	addr := netutil.ReserveAddr(t)
 	cmd := fixture.Command(t.Context(), program, "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", "--log.level=warn", "--web.listen-address="+addr)
 	cmd.Dir, cmd.Stderr = c.dir, t.Output()
 	if err := cmd.Start(); err != nil {
@@ -206,7 +213,7 @@ func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 	c.shell(t, "ha-dispatcher schedule set often --cron '@every 5s' --overlap allow -- --command true", true)
 	for _, id := range []string{"ends", "stays"} {
 		body := fmt.Sprintf(`{"id": %q, "name": "notebook", "sparkVersion": "3.5.1", "sparkHome": %q,
-			"driverUrl": "spark://CoarseGrainedScheduler@%s", "properties": {"spark.executor.instances": "0"}}`, id, c.dir, port.Addr(t))
+			"driverUrl": "spark://CoarseGrainedScheduler@%s", "properties": {"spark.executor.instances": "0"}}`, id, c.dir, netutil.ReserveAddr(t))
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, c.rest(0)+"/v1/apps", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)

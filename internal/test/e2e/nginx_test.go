@@ -17,12 +17,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
@@ -45,7 +44,7 @@ func requireNginx(t *testing.T) string {
 // It speaks HTTP/1.0 to them, as releases before 1.29.7 do by default, so a response that is cut off looks complete.
 func startNginx(t *testing.T, nginx string, servers ...string) string {
 	t.Helper()
-	dir, listen := shortDir(t), port.Addr(t)
+	dir, listen := shortDir(t), netutil.ReserveAddr(t)
 	upstream := "server " + address(servers[0]) + ";"
 	for _, server := range servers[1:] {
 		upstream += " server " + address(server) + " backup;"
@@ -61,7 +60,7 @@ func startNginx(t *testing.T, nginx string, servers ...string) string {
 	cmd := fixture.Command(t.Context(), nginx, "-p", dir, "-c", conf, "-e", "error.log")
 	assert.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	wait.Until(t, "nginx listens", func() bool {
+	testutil.WaitUntil(t, "nginx listens", func() bool {
 		conn, err := net.Dial("tcp", listen)
 		return err == nil && conn.Close() == nil
 	})
@@ -77,12 +76,12 @@ func TestRealNginxHidesNothingFromTheCommandLine(t *testing.T) {
 	server := " --server " + startNginx(t, nginx, c.rest(follower), c.rest(leader))
 
 	goOn := filepath.Join(c.dir, "go-on")
-	var out logbuffer.Buffer
+	var out testutil.LogBuffer
 	follow := fixture.Command(t.Context(), binary(t), append(strings.Fields("submit --follow"+server),
 		"--command", "echo first; until test -e "+goOn+"; do sleep 0.1; done; echo second")...)
 	follow.Stdout = &out
 	assert.NoError(t, follow.Start())
-	wait.Until(t, "the first line", func() bool { return strings.Contains(out.String(), "first") })
+	testutil.WaitUntil(t, "the first line", func() bool { return strings.Contains(out.String(), "first") })
 	assert.NoError(t, c.Signal(follower, syscall.SIGTERM, true))
 	assert.NoError(t, os.WriteFile(goOn, nil, 0o644))
 	assert.NoError(t, follow.Wait())

@@ -13,10 +13,9 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
@@ -114,9 +113,9 @@ func TestRealPySpark4KeepsItsShuffleFilesWithoutItsNodes(t *testing.T) {
 func outliveNodes(t *testing.T, spark *sparkfixture.Spark, waitTimeout time.Duration, conf ...string) *shuffleService {
 	t.Helper()
 	const nodes = 3
-	hosts := netns.Require(t, 2*nodes)
+	hosts := fixture.RequireNamespaceNetwork(t, 2*nodes)
 	mesos := localmesos.ForTest(t, localmesos.Options{Agents: 2, Resources: agentResources, WorkDir: shortDir(t)})
-	forward, err := netns.Forward(hosts.Second(), address(mesos.URL()))
+	forward, err := fixture.Forward(hosts.Second(), address(mesos.URL()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,8 +236,8 @@ func TestRealPySpark4RecoversWhenTheShuffleServiceLosesItsDatabase(t *testing.T)
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
 	local := t.TempDir()
-	addr := port.Addr(t)
-	service := &shuffleService{t: t, port: addr[strings.LastIndex(addr, ":")+1:], pages: "http://" + port.Addr(t)}
+	addr := netutil.ReserveAddr(t)
+	service := &shuffleService{t: t, port: addr[strings.LastIndex(addr, ":")+1:], pages: "http://" + netutil.ReserveAddr(t)}
 	kill := service.startEmpty()
 	n := openPair(t, c, spark, "spark.local.dir="+local, "spark.shuffle.service.enabled=true", "spark.shuffle.service.port="+service.port,
 		"spark.storage.blockManagerHeartbeatTimeoutMs=30s", "spark.network.timeoutInterval=10s")

@@ -16,9 +16,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
@@ -64,7 +64,7 @@ func TestRealPySpark3OutlivesTheLeaderAndAnExecutorOnEachMesos(t *testing.T) {
 			t.Errorf("without Spark on the agents: want \"Spark was not found there\" in this output:\n%s", output)
 		}
 
-		ui := port.Addr(t)
+		ui := netutil.ReserveAddr(t)
 		job := runPySpark(t, c, spark, 80, "spark.ui.enabled=true", "spark.ui.port="+ui[strings.LastIndex(ui, ":")+1:])
 		job.note("enough")
 		job.note("hold") // Spark's UI ends with the job

@@ -25,9 +25,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -322,7 +324,7 @@ func (c *campaign) checkBackfill(t *testing.T) {
 	want := []fsm.BackfillRule{{Cron: weeklyCron, Timezone: "UTC", TimesMs: []int64{ms}}}
 	if wentBack {
 		want = nil
-		if rule := scheduleoutcome.Decode(s.Outcomes).Rule(ms); rule.Cron != weeklyCron {
+		if rule := schedule.DecodeRecord(s.Outcomes).Rule(ms); rule.Cron != weeklyCron {
 			t.Errorf("the stopped backfill has left the rule %+v, want %s", rule, weeklyCron)
 		}
 	}
@@ -402,7 +404,7 @@ func (c *campaign) checkUsage(t *testing.T) {
 func (c *campaign) setWebhook(t *testing.T) {
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	c.t.Cleanup(receiver.Close)
-	forward := assert.Must(netns.Forward(c.net.Second(), address(receiver.URL)))
+	forward := assert.Must(fixture.Forward(c.net.Second(), address(receiver.URL)))
 	c.t.Cleanup(forward.Close)
 	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "webhook.url"), []byte("http://"+forward.Addr()), 0o644))
 	c.must(t, "queue webhook set default --url-file webhook.url")
@@ -494,21 +496,21 @@ const (
 )
 
 func (c *campaign) importADriver(t *testing.T) {
-	job := api.ImportDriver{ID: importedDriver, State: "QUEUED", Digest: "digest", Submission: api.ImportSubmission{
+	job := importapi.Driver{ID: importedDriver, State: "QUEUED", Digest: "digest", Submission: importapi.Submission{
 		SparkProperties: map[string]string{
 			"spark.app.name": importedDriver, "spark.mesos.dispatcher.command": "echo ran >> " + c.cluster.dir + "/imported",
 		},
 	}}
-	for _, r := range []api.ImportRequest{{Drivers: []api.ImportDriver{job}}, {Complete: true}} {
+	for _, r := range []importapi.Request{{Drivers: []importapi.Driver{job}}, {Complete: true}} {
 		r.FrameworkID = importedFramework
-		_, err := c.api.Import(t.Context(), r)
+		_, err := zkmigrate.Nodes{Client: c.api}.Import(t.Context(), r)
 		assert.NoError(t, err)
 	}
 	c.heals(t)
 }
 
 func (c *campaign) checkImport(t *testing.T) {
-	record, err := c.api.ImportRecord(t.Context())
+	record, err := zkmigrate.Nodes{Client: c.api}.ImportRecord(t.Context())
 	assert.NoError(t, err)
 	if ran := c.lines("imported"); len(record.Entries) != 1 {
 		t.Errorf("the record of the import: got %+v, want one entry", record)

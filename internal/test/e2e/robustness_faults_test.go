@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // fault is one kind of failure. do starts it, and returns a function that ends
@@ -128,11 +128,11 @@ func (c *campaign) fallOut(_ context.Context, victim int, dice *rand.Rand) (func
 }
 
 func (c *campaign) closeIn(_ context.Context, victim int, _ *rand.Rand) (func() error, error) {
-	return c.net.Block(victim, netns.Incoming)
+	return c.net.Block(victim, fixture.Incoming)
 }
 
 func (c *campaign) closeOut(_ context.Context, victim int, _ *rand.Rand) (func() error, error) {
-	return c.net.Block(victim, netns.Outgoing)
+	return c.net.Block(victim, fixture.Outgoing)
 }
 
 // inject makes system calls of a node fail or wait.

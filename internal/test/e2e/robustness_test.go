@@ -25,9 +25,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
 const (
@@ -476,11 +476,12 @@ func (s *session) shuffle(t *testing.T, addr, app string) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	message := wire.RegisterExecutor{AppID: app, ExecID: "0", LocalDirs: []string{dir}, SubDirs: 64, ShuffleManager: "sort"}
-	if _, err = conn.Write(wire.AppendFrame(nil, wire.Frame{Type: wire.RPCRequest, RequestID: 1, Body: wire.AppendMessage(nil, message)})); err != nil {
+	message := shufflewire.RegisterExecutor{AppID: app, ExecID: "0", LocalDirs: []string{dir}, SubDirs: 64, ShuffleManager: "sort"}
+	if _, err = conn.Write(shufflewire.AppendFrame(nil,
+		shufflewire.Frame{Type: shufflewire.RPCRequest, RequestID: 1, Body: shufflewire.AppendMessage(nil, message)})); err != nil {
 		t.Fatal(err)
 	}
-	if answer, err := wire.NewReader(bufio.NewReader(conn), 1<<20, nil).Next(); err != nil || answer.Type != wire.RPCResponse {
+	if answer, err := shufflewire.NewReader(bufio.NewReader(conn), 1<<20, nil).Next(); err != nil || answer.Type != shufflewire.RPCResponse {
 		t.Fatalf("the shuffle service answered RegisterExecutor with %+v, %v; want an RPC response", answer, err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
@@ -189,7 +189,7 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 	const root = "../../../"
 	served := map[string]bool{}
 	var document struct{ Paths map[string]map[string]any } // a test in package rest compares it with the routes
-	if err := json.Unmarshal(assert.Must(os.ReadFile(root+"dispatcher/rest/openapi.json")), &document); err != nil {
+	if err := json.Unmarshal(assert.Must(os.ReadFile(root+"internal/rest/openapi.json")), &document); err != nil {
 		t.Fatal(err)
 	}
 	for path, item := range document.Paths {
@@ -201,7 +201,7 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 	}
 	// A ServeMux cannot list its patterns, so they are taken from the source.
 	registration := regexp.MustCompile(`\b(?:\w*[mM]ux\.Handle|handleGuarded)\((?:"(?:([A-Z]+) )?([^"]+)"|pattern),|[mM]ux\.Handle\(`)
-	for dir, port := range map[string]string{"internal/program/node": "web", "dispatcher/ui": "web", "shuffle": "shuffle"} {
+	for dir, port := range map[string]string{"internal/node": "web", "internal/ui": "web", "shuffle": "shuffle"} {
 		for _, file := range assert.Must(filepath.Glob(root + dir + "/*.go")) {
 			if strings.HasSuffix(file, "_test.go") {
 				continue

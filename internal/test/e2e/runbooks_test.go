@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -20,8 +21,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -234,7 +235,7 @@ func TestTheRunbookAddsAndRemovesANode(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
-	raft := port.Addr(t)
+	raft := netutil.ReserveAddr(t)
 	c.elsewhere = []string{"host4:7177", raft}
 	stop := c.serve(t, "n4", raft)
 	if out := c.shell(t, "ha-dispatcher cluster join n4 "+raft, false); !strings.Contains(out, "--peers none") {
@@ -353,7 +354,7 @@ func TestTheRunbookMovesANode(t *testing.T) {
 	if err := c.Signal(1, syscall.SIGTERM, true); err != nil {
 		t.Fatal(err)
 	}
-	moved := port.Addr(t)
+	moved := netutil.ReserveAddr(t)
 	c.serve(t, "n2", moved)
 	c.elsewhere = []string{"new-host2:7177", moved}
 	c.runbook(t, "Move a node to another address", 1)
@@ -374,7 +375,7 @@ func TestTheRunbookChangesAllAddresses(t *testing.T) {
 	var moved, peers []string
 	for i, n := range c.Info().Nodes {
 		assert.NoError(t, c.Signal(i, syscall.SIGTERM, true))
-		moved = append(moved, port.Addr(t))
+		moved = append(moved, netutil.ReserveAddr(t))
 		peers = append(peers, n.ID+"="+moved[i])
 		c.elsewhere = append(c.elsewhere, fmt.Sprintf("new-host%d:7177", i+1), moved[i])
 	}
@@ -406,8 +407,8 @@ func TestADrillOfARecoveryLeavesTheStoppedClusterAlone(t *testing.T) {
 	var peers, spares, restPorts []string
 	for i, n := range c.Info().Nodes {
 		assert.NoError(t, c.Signal(i, syscall.SIGTERM, true))
-		_, restPort, _ := net.SplitHostPort(port.Addr(t))
-		spares, restPorts = append(spares, port.Addr(t)), append(restPorts, restPort)
+		_, restPort, _ := net.SplitHostPort(netutil.ReserveAddr(t))
+		spares, restPorts = append(spares, netutil.ReserveAddr(t)), append(restPorts, restPort)
 		peers = append(peers, n.ID+"="+spares[i])
 	}
 	for i, n := range c.Info().Nodes {
@@ -449,7 +450,7 @@ func TestTheRunbookTestsABackupWithoutTouchingTheCluster(t *testing.T) {
 		"ha-dispatcher cluster health --server http://127.0.0.1:17077 || echo exit $?"
 	var ports []string
 	for _, example := range []string{"17077", "18081", "17177"} {
-		_, free, _ := net.SplitHostPort(port.Addr(t))
+		_, free, _ := net.SplitHostPort(netutil.ReserveAddr(t))
 		ports = append(ports, example, free)
 	}
 	out := c.shell(t, strings.NewReplacer(ports...).Replace(script), true)
@@ -548,11 +549,13 @@ func TestTheRunbookUndoesARepair(t *testing.T) {
 // forgetful is a state machine with a bug: it skips the commands that contain a word.
 type forgetful struct {
 	replica.Machine
-	word string
+	word    string
+	skipped *atomic.Uint64 // the index of the latest skipped command
 }
 
 func (m forgetful) Apply(e raftstore.Entry) []byte {
 	if bytes.Contains(e.Data, []byte(m.word)) {
+		m.skipped.Store(e.Index)
 		return nil
 	}
 	return m.Machine.Apply(e)
@@ -565,18 +568,25 @@ func replayWithABug(t *testing.T, dir, word string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := raftstore.Config{NodeID: info.NodeID, DataDir: dir, Logger: slog.New(slog.DiscardHandler)}
+	// SaveSnapshot would not do: once the node has learned that its state differs, it passes on the leader's state and stores nothing.
+	cfg := raftstore.Config{
+		NodeID: info.NodeID, DataDir: dir, Logger: slog.New(slog.DiscardHandler), SnapshotThreshold: 1, SnapshotInterval: 50 * time.Millisecond,
+	}
 	for _, m := range info.Members {
 		cfg.Peers = append(cfg.Peers, raftstore.Peer{ID: m.ID, Addr: m.Addr})
 	}
-	s, err := raftstore.Open(t.Context(), cfg, forgetful{replica.Machine{State: fsm.New()}, word})
+	machine := forgetful{replica.Machine{State: fsm.New()}, word, new(atomic.Uint64)}
+	s, err := raftstore.Open(t.Context(), cfg, machine)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Crash()
-	if err := raftstore.Retry(t.Context(), s, func() error { return s.SaveSnapshot(t.Context(), io.Discard) }); err != nil {
-		t.Fatal(err)
-	}
+	eventually(t, "a snapshot of the wrong state", func() string {
+		if skipped, saved := machine.skipped.Load(), s.Status().SnapshotAt; skipped == 0 || saved < skipped {
+			return fmt.Sprintf("the skipped command has the index %d, and the snapshot %d", skipped, saved)
+		}
+		return ""
+	})
 }
 
 func TestTheRunbookRepairsANodeWhoseStateDiffers(t *testing.T) {

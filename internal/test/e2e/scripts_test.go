@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )

@@ -16,12 +16,12 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // sparkClient is one version of the real spark-submit.
@@ -364,7 +364,7 @@ func TestRealJavaAndSparkConnectExamplesRunAsPrinted(t *testing.T) {
 	spark := sparkfixture.Require4(t)
 	pythonPath := fixture.Require(t, func() (string, error) { return spark.ConnectPath(t.Context()) })
 	_, info, _ := startDev(t)
-	dir, connect := t.TempDir(), port.Addr(t)
+	dir, connect := t.TempDir(), netutil.ReserveAddr(t)
 	here := strings.NewReplacer("h1:7077", address(info.Nodes[0].REST), "h2:7077", address(info.Nodes[1].REST), "h3:7077", address(info.Nodes[2].REST), "localhost:15002", connect)
 	printed := func(text string) string {
 		t.Helper()
@@ -411,7 +411,7 @@ func TestRealJavaAndSparkConnectExamplesRunAsPrinted(t *testing.T) {
 
 	prints("even: 2\n", printed("javac "), "JDK_JAVA_OPTIONS=-D"+strings.Join(properties, " -D"))
 
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	ctx, stop := context.WithCancel(t.Context())
 	server := shell(ctx, printed("SparkConnectServer"), "SPARK_CONF_DIR="+dir)
 	server.Stdout, server.Stderr = &log, &log

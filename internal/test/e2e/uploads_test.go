@@ -25,13 +25,13 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	sparkjvm "github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -440,7 +440,7 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 	if err := os.Symlink(spark.Home(), home); err != nil {
 		t.Fatal(err)
 	}
-	dir, err := classdata.Dir()
+	dir, err := sparkjvm.ClassDataDir()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -560,7 +560,7 @@ func TestRealExecutorsRunThePythonOfAnArchiveWithARelativePath(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), command[0], append(append(command[1:], options...), app)...)
 			cmd.Dir, cmd.Env = dir, spark.Env()
-			if out, err := logbuffer.Output(cmd); err != nil || !strings.Contains(out, "PYTHON archive") {
+			if out, err := testutil.CombinedOutput(cmd); err != nil || !strings.Contains(out, "PYTHON archive") {
 				t.Errorf("want the job to succeed and print 'PYTHON archive', got error %v and output:\n%s", err, out)
 			}
 		})

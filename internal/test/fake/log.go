@@ -1,4 +1,5 @@
-// Package fake provides fakes of the replicated log and Mesos, for testing code that runs on internal/framework.
+// Package fake provides fakes of the replicated log and Mesos, for testing code that runs on internal/framework. For code
+// that only reads the replicated state, [NewState] builds one without a log.
 package fake
 
 import (

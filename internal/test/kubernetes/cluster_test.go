@@ -19,7 +19,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // No other process shares the test's network namespace, so addresses and ports can be fixed.
@@ -152,7 +152,7 @@ func (c *cluster) create(path string, body object) {
 // await waits for a condition. It gives up as soon as something in the background has failed the test.
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
-	wait.Until(c.t, what, func() bool {
+	testutil.WaitUntil(c.t, what, func() bool {
 		if c.t.Failed() {
 			c.t.Fatalf("stopped waiting for %s", what)
 		}

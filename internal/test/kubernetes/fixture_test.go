@@ -16,7 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const (
@@ -82,7 +82,7 @@ func inCluster(t *testing.T, program string, changed *change, body func(*cluster
 	again.Env = []string{"PATH=" + os.Getenv("PATH"), setupEnv + "=" + encode(s)} // no proxy and no KUBECONFIG
 	again.Stdout = t.Output()
 	again.Stderr = again.Stdout
-	again.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGKILL)
+	again.SysProcAttr = testutil.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGKILL)
 	if err := again.Run(); err != nil {
 		t.Fatalf("the test failed in its namespaces: %v", err)
 	}

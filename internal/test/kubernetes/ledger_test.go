@@ -20,6 +20,7 @@ const (
 	ledgerDir    = "examples/library/ledger"
 	ledgerPort   = 8301
 	metricsToken = "the-token-of-prometheus"
+	clientToken  = "the-token-of-a-shop"
 )
 
 type ledger struct{ *app }
@@ -49,6 +50,7 @@ func testLedger(t *testing.T, changed *change, steps ...step) {
 	inCluster(t, ledgerDir, changed, func(c *cluster) {
 		l := ledger{c.newApp("ledger", ledgerDir+"/kubernetes", map[string]string{
 			"operators": "admin:" + operatorToken + "\n",
+			"clients":   "shop:" + clientToken + "\n",
 			"metrics":   "prometheus:" + metricsToken + "\n",
 		})}
 		l.step("start")
@@ -73,7 +75,8 @@ func testLedger(t *testing.T, changed *change, steps ...step) {
 func (l ledger) startDeposits(account string, cents int) *load {
 	client, url := l.serviceClient("ledger-client", ledgerPort)
 	deposits := l.startLoad(func(ctx context.Context, key string) error {
-		header := http.Header{"Idempotency-Key": {account + "-" + key}}
+		header := bearer(clientToken)
+		header.Set("Idempotency-Key", account+"-"+key)
 		_, err := send(ctx, client, http.MethodPost, url+"/deposits", header, object{"Account": account, "Cents": cents})
 		return err
 	})
@@ -88,7 +91,7 @@ func (l ledger) checkBalance(account string, want int64) {
 	var text string
 	l.await("the balance", func() bool {
 		var err error
-		text, err = send(l.t.Context(), client, http.MethodGet, url+"/accounts/"+account, nil, nil)
+		text, err = send(l.t.Context(), client, http.MethodGet, url+"/accounts/"+account, bearer(clientToken), nil)
 		return err == nil
 	})
 	assert.Equal(l.t, "the balance of "+account, decode[struct{ Available int64 }](l.t, text).Available, want)

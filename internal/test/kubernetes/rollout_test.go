@@ -128,7 +128,7 @@ func (l ledger) awaitRefusal(ordinal int) {
 		if p.image() == "" {
 			return false
 		}
-		text, _ := l.get(p, ledgerPort, "/accounts/alice", "") // a refusal is an error too
+		text, _ := l.get(p, ledgerPort, "/accounts/alice", clientToken) // a refusal is an error too
 		return strings.Contains(text, raftstore.ErrStateDiffers.Error())
 	})
 }

@@ -15,9 +15,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 const (
@@ -29,7 +28,7 @@ const (
 // cluster runs each node as a process in a network namespace of its own. Only the test's goroutine uses it.
 type cluster struct {
 	t       *testing.T
-	network *netns.Network
+	network *fixture.NamespaceNetwork
 	nodes   []*node
 	dataDir string
 	logDir  string
@@ -68,7 +67,7 @@ func (n *node) hasExited() bool {
 }
 
 // startCluster starts the nodes, and kills them at the end of the test. They write their logs to logDir.
-func startCluster(t *testing.T, network *netns.Network, logDir string) *cluster {
+func startCluster(t *testing.T, network *fixture.NamespaceNetwork, logDir string) *cluster {
 	c := &cluster{
 		t: t, network: network, dataDir: t.TempDir(), logDir: logDir,
 		http: &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}},
@@ -101,7 +100,7 @@ func (c *cluster) start(nodes ...*node) {
 			"-data-dir", filepath.Join(c.dataDir, n.id), "-peers", strings.Join(peers, ","), "-http-addr", n.httpAddr())
 		process := exec.Command(words[0], words[1:]...)
 		process.Stdout, process.Stderr = log, log
-		process.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGKILL)
+		process.SysProcAttr = testutil.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGKILL)
 		assert.NoError(c.t, process.Start())
 		exited := make(chan struct{})
 		go func() {
@@ -116,7 +115,7 @@ func (c *cluster) start(nodes ...*node) {
 // await waits for a condition. It fails the test at once if a node has exited by itself.
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
-	wait.Until(c.t, what, func() bool {
+	testutil.WaitUntil(c.t, what, func() bool {
 		for _, n := range c.nodes {
 			if n.process != nil && n.hasExited() {
 				c.t.Fatalf("%s has exited by itself (%v); see its log", n, n.process.ProcessState)
@@ -132,7 +131,7 @@ func (c *cluster) stop(signal syscall.Signal, nodes ...*node) {
 		assert.NoError(c.t, n.process.Process.Signal(signal))
 	}
 	for _, n := range nodes {
-		wait.Until(c.t, n.id+" to exit", n.hasExited)
+		testutil.WaitUntil(c.t, n.id+" to exit", n.hasExited)
 		n.process = nil
 	}
 }
@@ -141,7 +140,7 @@ func (c *cluster) stop(signal syscall.Signal, nodes ...*node) {
 func (c *cluster) freeze(n *node) (resume func()) {
 	process := n.process.Process
 	assert.NoError(c.t, process.Signal(syscall.SIGSTOP))
-	c.await(n.id+" to be frozen", func() bool { return procs.Stopped(process.Pid) })
+	c.await(n.id+" to be frozen", func() bool { return testutil.IsStopped(process.Pid) })
 	return func() { assert.NoError(c.t, process.Signal(syscall.SIGCONT)) }
 }
 

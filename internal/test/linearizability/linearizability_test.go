@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 )
 
@@ -22,7 +22,7 @@ import (
 // An idle run cannot pass, because each round waits for what makes it meaningful: successful operations of each kind, a new leader,
 // and reads that were sent to the deposed one.
 func TestRealHistoriesAreLinearizable(t *testing.T) {
-	network := netns.Require(t, clusterSize)
+	network := fixture.RequireNamespaceNetwork(t, clusterSize)
 	t.Setenv("NO_PROXY", network.Prefix())
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
 	if err != nil {
@@ -40,7 +40,7 @@ func TestRealHistoriesAreLinearizable(t *testing.T) {
 	}
 }
 
-func runSeed(t *testing.T, network *netns.Network, seed uint64) {
+func runSeed(t *testing.T, network *fixture.NamespaceNetwork, seed uint64) {
 	dir := keptOnFailure(t)
 	c := startCluster(t, network, dir)
 	w := &workload{t: t, history: history{began: time.Now()}}

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // TestCompatibilityTableNamesCodeThatRuns checks that no rule is only covered by tests of code that
 // the program never calls. Rules that only hold for Go programs have to mention the library.
 func TestCompatibilityTableNamesCodeThatRuns(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	uses := usesOfModule(t)
 	raw, err := os.ReadFile(filepath.Join(moduleRoot(t), rulesDoc))
 	if err != nil {
@@ -127,7 +127,8 @@ func TestThePluginPassesOnWhatTheBackendReads(t *testing.T) {
 		prefixes = append(prefixes, m[1])
 	}
 	eachGoFile(t, func(path string, content []byte) {
-		if dir := filepath.ToSlash(filepath.Dir(path)); dir != "backend" && dir != "backend/host" || strings.HasSuffix(path, "_test.go") {
+		dir := filepath.ToSlash(filepath.Dir(path))
+		if (dir != "backend" && dir != "internal/apphost") || strings.HasSuffix(path, "_test.go") {
 			return
 		}
 		for _, m := range sparkKey.FindAllStringSubmatch(string(content), -1) {

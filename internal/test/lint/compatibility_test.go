@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-const rulesDoc = "docs/contributing/spark-rules.md"
+const rulesDoc = "internal/test/lint/spark-rules.md"
 
 // verdicts are the first words that the column "here" may have.
 var verdicts = regexp.MustCompile(`^(same|better|differs|left out|ours)\b`)

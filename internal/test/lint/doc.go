@@ -13,6 +13,6 @@
 //     the messages of any release (citations_test.go);
 //   - that the files, flags and metrics in the manual exist (named_*_test.go);
 //   - that the message of a failing test has more than format verbs (messages_test.go);
-//   - that each rule in docs/contributing/spark-rules.md names the test that shows it
+//   - that each rule in spark-rules.md names the test that shows it
 //     (compatibility_test.go).
 package lint

@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // Another module must be able to write down every type in the public API: to
 // call a function, fill in a field, or implement an interface.
 func TestPublicAPINeedsNoInternalType(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	packages, err := Compiled()
 	if err != nil {
 		t.Fatal(err)

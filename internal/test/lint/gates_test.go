@@ -14,7 +14,7 @@ func TestGatesAreDefinedInOnePlace(t *testing.T) {
 			return
 		}
 		if found := gate.Find(content); found != nil {
-			t.Errorf("%s: move %q to internal/base/commandset", path, found)
+			t.Errorf("%s: move %q to internal/commandset", path, found)
 		}
 	})
 }

@@ -35,10 +35,10 @@ var doors = []struct {
 	{raft, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
 	{bolt, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
 	{looplab, []string{"fsm/lifecycle"}, "lifecycle.Machine makes it safe to use in apply"},
-	{zookeeper, []string{"internal/program/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
+	{zookeeper, []string{"internal/zookeeper"}, "package zookeeper bounds the waits of the library and ends its goroutines"},
 	{"github.com/anishathalye/porcupine", nil, "only tests should link it"},
 	{"testing", []string{
-		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/slow", "internal/test/sim",
+		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/testutil", "internal/test/sim",
 		"cmd/ha-dispatcher/internal/cli/clitest", "raftstore/storetest", "raftstore/internal/clustertest",
 	}, "only tests should link it"},
 }
@@ -87,7 +87,7 @@ func TestLifecyclesNeedOnlyLooplab(t *testing.T) {
 }
 
 func TestMesosGoIsWrapped(t *testing.T) {
-	full := []string{"mesosutil", "internal/program/dev/localmesos", "internal/test/realmesos"}
+	full := []string{"mesosutil", "internal/localmesos", "internal/test/realmesos"}
 	none := []string{"fsm", "raftstore", "shuffle"}
 	for _, p := range ours(t) {
 		for _, imported := range p.Imports {

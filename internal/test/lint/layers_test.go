@@ -21,42 +21,45 @@ const (
 	tests
 )
 
-// layers assigns each tree to a layer. The smallest matching tree applies.
-var layers = map[string]layer{
-	"dispatcher/rest/api": standalone,
-	"dispatcher/schedule": standalone,
-	"dispatcher/specpb":   standalone,
-	"fsm/fsmpb":           standalone,
+// trees lists the trees of each layer. The smallest matching tree applies.
+var trees = map[layer][]string{
+	standalone: {"dispatcher/rest/api", "internal/fsmpb", "internal/importapi", "internal/schedule", "internal/specpb"},
+	base: {
+		"internal/certs", "internal/commandset", "internal/console", "internal/durable", "internal/frameworkid", "internal/httpclient",
+		"internal/httplimit", "internal/logging", "internal/mesossize", "internal/namedrun", "internal/netutil", "internal/redact",
+		"internal/refusal", "internal/retry", "internal/secret", "internal/shufflewire", "internal/sparkconf", "internal/statemachine",
+		"internal/syncutil", "internal/taskfault", "internal/textfile", "internal/units", "internal/upload/uploadref", "internal/wording",
+	},
+	library: {"fsm", "mesosutil", "raftstore", "internal/mesosapi"},
+	shared: {
+		"internal/agenthealth", "internal/framework", "internal/launch", "internal/planner", "internal/propose", "internal/query",
+		"internal/spark", "internal/taskuser", "internal/upload",
+	},
+	features: {"backend", "dispatcher", "shuffle", "internal/apphost", "internal/dispatcher", "internal/rest", "internal/ui"},
+	programs: {
+		"cmd/ha-dispatcher", "dispatcher/node", "examples", "raftstore/operator", "internal/devcluster", "internal/loadgen",
+		"internal/localmesos", "internal/node", "internal/nodeadmin", "internal/zookeeper",
+	},
+	tests: {
+		"backend/backendtest", "cmd/ha-dispatcher/internal/cli/clitest", "dispatcher/node/nodetest", "mesosutil/mesostest",
+		"raftstore/internal/clustertest", "raftstore/storetest", "internal/test", "internal/testcluster",
+	},
+}
 
-	"internal/base":      base,
-	"internal/sparkconf": base,
+// layers is the inverse of trees.
+var layers = func() map[string]layer {
+	inverse := make(map[string]layer)
+	for l, list := range trees {
+		for _, tree := range list {
+			inverse[tree] = l
+		}
+	}
+	return inverse
+}()
 
-	"fsm":       library,
-	"mesosutil": library,
-	"raftstore": library,
-
-	"internal/framework": shared,
-	"internal/shared":    shared,
-
-	"backend":    features,
-	"dispatcher": features,
-	"shuffle":    features,
-
-	"cmd/ha-dispatcher":  programs,
-	"dispatcher/node":    programs,
-	"examples":           programs,
-	"internal/program":   programs,
-	"raftstore/operator": programs,
-
-	"cmd/ha-dispatcher/internal/cli/clitest": tests,
-	"raftstore/internal/clustertest":         tests,
-
-	"backend/backendtest":      tests,
-	"dispatcher/node/nodetest": tests,
-	"internal/test":            tests,
-	"internal/testcluster":     tests,
-	"mesosutil/mesostest":      tests,
-	"raftstore/storetest":      tests,
+// belowFeatures returns the trees of the library and the shared layer, and these.
+func belowFeatures(others ...string) []string {
+	return slices.Concat(trees[library], trees[shared], others)
 }
 
 // narrower lists trees that may depend on less than their layer allows: on themselves, the base, the standalone
@@ -66,29 +69,35 @@ var narrower = map[string][]string{
 	"fsm/lifecycle":      {},
 	"fsm/replica":        {"fsm", "raftstore"},
 	"raftstore":          {},
-	"raftstore/operator": {"raftstore", "internal/program/nodeadmin", "internal/program/backup"},
-	"mesosutil":          {},
+	"raftstore/operator": {"raftstore", "internal/nodeadmin"},
+	"mesosutil":          {"internal/mesosapi"},
+	"internal/mesosapi":  {"mesosutil"},
 
-	"internal/framework":            {"fsm", "raftstore", "mesosutil"},
-	"internal/shared/planner":       {"fsm", "mesosutil", "internal/shared/failedlaunch"},
-	"internal/shared/planner/board": {"fsm", "raftstore", "mesosutil", "internal/shared", "internal/framework"},
-	"internal/shared/query":         {"fsm", "mesosutil", "internal/shared"},
-	"internal/shared/spark":         {"mesosutil"},
-	"internal/shared/upload/fetch":  {"mesosutil"},
+	"internal/framework":     trees[library],
+	"internal/planner":       {"fsm", "mesosutil", "internal/mesosapi", "internal/agenthealth"},
+	"internal/planner/board": belowFeatures(),
+	"internal/query":         {"fsm", "mesosutil", "internal/mesosapi", "internal/agenthealth", "internal/upload/fetch"},
+	"internal/spark":         {"mesosutil"},
+	"internal/upload/fetch":  {"mesosutil"},
 
-	"dispatcher": {"fsm", "raftstore", "mesosutil", "internal/shared", "internal/framework"},
-	"backend":    {"fsm", "raftstore", "mesosutil", "internal/shared", "internal/framework"},
-	"shuffle":    {},
+	"backend":             belowFeatures(),
+	"dispatcher":          belowFeatures(),
+	"shuffle":             {},
+	"internal/apphost":    belowFeatures("backend"),
+	"internal/dispatcher": belowFeatures(),
+	"internal/rest":       belowFeatures("internal/dispatcher"),
+	"internal/ui":         belowFeatures("internal/dispatcher"),
 
-	"dispatcher/node": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle", "internal"},
-	"examples":        {"fsm", "raftstore", "mesosutil", "backend", "internal/shared", "internal/framework"},
+	"dispatcher/node":     belowFeatures("dispatcher", "backend", "shuffle", "internal"),
+	"examples":            belowFeatures("backend"),
+	"internal/localmesos": {},
+	"internal/nodeadmin":  {"raftstore"},
 
-	"mesosutil/mesostest":             {"raftstore", "mesosutil", "internal/program/dev/localmesos", "internal/test/sim"},
-	"raftstore/storetest":             {"raftstore", "internal/test/sim"},
-	"raftstore/internal/clustertest":  {"raftstore", "internal/test"},
-	"backend/backendtest":             {"fsm", "raftstore", "mesosutil", "backend", "internal"},
-	"internal/program/dev/localmesos": {},
-	"internal/program/nodeadmin":      {"raftstore"},
+	"backend/backendtest":            belowFeatures("backend", "internal"),
+	"dispatcher/node/nodetest":       belowFeatures("dispatcher", "backend", "shuffle", "internal"),
+	"mesosutil/mesostest":            {"raftstore", "mesosutil", "internal/localmesos", "internal/test/sim"},
+	"raftstore/internal/clustertest": {"raftstore", "internal/test"},
+	"raftstore/storetest":            {"raftstore", "internal/test/sim"},
 }
 
 // smallest returns the smallest of the trees that contains a package, or "".
@@ -106,7 +115,7 @@ func layerOf(short string) layer { return layers[smallest(layers, short)] }
 func TestEveryPackageIsInALayer(t *testing.T) {
 	for _, p := range ours(t) {
 		if smallest(layers, p.Short()) == "" {
-			t.Errorf("%s is in no layer: put it in one of the folders that docs/architecture.md shows", p.Short())
+			t.Errorf("%s is in no layer: add it to trees, and to the tree in docs/architecture.md", p.Short())
 		}
 	}
 }
@@ -114,9 +123,6 @@ func TestEveryPackageIsInALayer(t *testing.T) {
 func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 	for _, p := range ours(t) {
 		own, tree := layerOf(p.Short()), smallest(narrower, p.Short())
-		if Within(p.Short(), "dispatcher/node/nodetest") {
-			tree = "" // it needs all that a node and a Mesos need
-		}
 		for _, dependency := range p.Deps {
 			short, isOurs := strings.CutPrefix(dependency, Module+"/")
 			switch {
@@ -149,7 +155,7 @@ func TestTheRootInternalFolderHoldsOnlySharedCode(t *testing.T) {
 	}
 }
 
-func TestTheDrawnTreeNamesEveryFolderBetweenTheLayers(t *testing.T) {
+func TestTheDrawnTreeNamesEveryInternalFolder(t *testing.T) {
 	root := moduleRoot(t)
 	page, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
 	if err != nil {
@@ -158,13 +164,13 @@ func TestTheDrawnTreeNamesEveryFolderBetweenTheLayers(t *testing.T) {
 	_, tree, _ := strings.Cut(string(page), "```")
 	tree, _, _ = strings.Cut(tree, "```")
 	words := strings.FieldsFunc(tree, func(r rune) bool { return strings.ContainsRune(" ,/()\n", r) })
-	for _, dir := range []string{"cmd/ha-dispatcher/internal", "internal/program", "internal/shared"} {
+	for _, dir := range []string{"cmd/ha-dispatcher/internal", "internal"} {
 		entries, err := os.ReadDir(filepath.Join(root, dir))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range entries {
-			if !slices.Contains(words, e.Name()) {
+			if layerOf(dir+"/"+e.Name()) != tests && !slices.Contains(words, e.Name()) {
 				t.Errorf("the tree in docs/architecture.md does not show %s/%s", dir, e.Name())
 			}
 		}

@@ -24,6 +24,7 @@ var (
 	flagWord   = regexp.MustCompile(`^--?[a-z](?:[\w.-]*\w)?`)
 	flagCell   = regexp.MustCompile("\n\\| (`-[^|]+)")
 	flagInCell = regexp.MustCompile("[` ](--?\\w[\\w-]*)")
+	usageFlag  = regexp.MustCompile(`\[(--[\w-]+)`)
 	goFlag     = regexp.MustCompile(`\b(?:flag|set)\.[A-Z]\w+\((?:[&(][^,]+, )?"([a-z][\w.-]*)",`)
 	helpEntry  = regexp.MustCompile(`(?m)^  ([a-z-]+)`)
 	quotedText = regexp.MustCompile(`'[^']*'|"[^"]*"`)
@@ -92,9 +93,7 @@ func (k knownFlags) addReference(page string) {
 		for _, cell := range captures(flagCell, section) {
 			k.add(command, captures(flagInCell, cell)...)
 		}
-		if strings.Contains(section, "[--json]") {
-			k.add(command, "--json")
-		}
+		k.add(command, captures(usageFlag, section)...)
 		if !strings.Contains(unconnected, "`"+command+"`") {
 			k.add(command, k["Connection flags"]...)
 		}

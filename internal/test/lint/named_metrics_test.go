@@ -10,9 +10,9 @@ import (
 
 // libraryMetrics has the prefix of each file's metrics. Nodes don't have them, so docs/reference/metrics.md does not list them.
 var libraryMetrics = map[string]string{
-	"raftstore/replicated_metrics.go": "ha_dispatcher_raftstore_",
-	"raftstore/replicated_usage.go":   "ha_dispatcher_raftstore_",
-	"raftstore/outbox/metrics.go":     "ha_dispatcher_raftstore_outbox_",
+	"raftstore/internal/typed/metrics.go": "ha_dispatcher_raftstore_",
+	"raftstore/internal/typed/usage.go":   "ha_dispatcher_raftstore_",
+	"raftstore/outbox/metrics.go":         "ha_dispatcher_raftstore_outbox_",
 }
 
 // notMetrics only look like metrics.

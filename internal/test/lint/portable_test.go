@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // linuxOnly matches paths, addresses and commands that compile for macOS, but do not work there.
@@ -25,14 +25,14 @@ var needLinux = map[string]string{
 	"internal/test/e2e/harness_install_test.go":       "its callers need Linux or the real Mesos",
 	"internal/test/e2e/harness_journal_test.go":       "it chooses the command by the system",
 	"internal/testcluster/simulation/webhook_test.go": "its network is simulated",
-	"internal/program/node/mesostls_test.go":          "nothing must listen at the address",
-	"internal/shared/upload/fetch/resources.go":       "its script goes on without flock and /dev/shm",
+	"internal/node/mesostls_test.go":                  "nothing must listen at the address",
+	"internal/upload/fetch/resources.go":              "its script goes on without flock and /dev/shm",
 	"raftstore/internal/build/build.go":               "it goes on without /proc",
 	"internal/test/lint/portable_test.go":             "it names them",
 }
 
 func TestFilesForMacOSUseNothingThatOnlyLinuxHas(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	macOS := build.Default
 	macOS.GOOS = "darwin"
 	root := moduleRoot(t)

@@ -15,11 +15,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
-// The replicated core; its generated messages contain no logic.
+// The replicated core.
 const core = Module + "/fsm"
 
 func TestReplicatedCoreIsPure(t *testing.T) {
-	for _, path := range []string{core, core + "/lifecycle"} {
+	for _, path := range []string{core, core + "/lifecycle", Module + "/internal/fsmpb"} {
 		found, err := Impurities(path)
 		if err != nil {
 			t.Fatal(err)
@@ -33,10 +33,10 @@ func TestReplicatedCoreIsPure(t *testing.T) {
 // Protobuf encodes map fields in random order by default.
 func TestReplicatedFormatsHaveNoMaps(t *testing.T) {
 	root := moduleRoot(t)
-	files, err := filepath.Glob(filepath.Join(root, "fsm", "fsmpb", "*.proto"))
+	files, err := filepath.Glob(filepath.Join(root, "internal", "fsmpb", "*.proto"))
 	assert.NoError(t, err)
 	if len(files) == 0 {
-		t.Fatal("the .proto files in fsm/fsmpb: got none, want some")
+		t.Fatal("the .proto files in internal/fsmpb: got none, want some")
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)

@@ -110,7 +110,7 @@ func TestOnlyRequireSkips(t *testing.T) {
 		file := parsed(t, path, content)
 		for _, declaration := range file.Decls {
 			function, ok := declaration.(*ast.FuncDecl)
-			if !ok || skipAllowed.MatchString(function.Name.Name) || Within(path, "internal/test/slow") {
+			if !ok || skipAllowed.MatchString(function.Name.Name) || Within(path, "internal/test/testutil") {
 				continue
 			}
 			ast.Inspect(function, func(node ast.Node) bool {

@@ -19,7 +19,7 @@
 // minutes because its framework checkpoints.
 //
 // With Options.ZooKeeper, three masters elect their leader in a server from
-// package zkfixture. The election and the replicated registry are Mesos' own.
+// package fixture. The election and the replicated registry are Mesos' own.
 // With [DockerEnv], an agent runs tasks in Docker; package containers has a real
 // daemon for that. Such a task does not survive a restart of its agent, because
 // the Docker containerizer recovers no executor that speaks HTTP.

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/child"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // DefaultResources are the default resources of an agent.
@@ -174,7 +174,7 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 // newProcess prepares a process with its own port, work directory and log. role selects the program, and name is used
 // for the files. master is the leading master's address or a zk:// URL, and empty for a master that can lead.
 func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent AgentOptions, master string) (*process, error) {
-	reserved, err := port.Reserve()
+	reserved, err := netutil.ReservePort()
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +210,7 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 	if master != "" {
 		settings = append(settings, "MESOS_MASTER="+master)
 	}
-	return &process{port: reserved, Process: &child.Process{
+	return &process{port: reserved, Process: &devcluster.Process{
 		Name: role, Args: []string{p.program(role)}, LogPath: filepath.Join(m.workDir, name+".log"), TailLines: 30,
 		// For repeated names, the last value wins.
 		Env: slices.Concat(os.Environ(), settings, env),

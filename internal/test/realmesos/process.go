@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/child"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // process is a program of Mesos that can be killed and restarted with the same
 // port and work directory.
 type process struct {
-	*child.Process // its name is the role: master, standby, agent or local
-	port           *port.Port
+	*devcluster.Process // its name is the role: master, standby, agent or local
+	port                *netutil.Port
 
 	shouldRun bool // started, and not ended by kill
 	paused    bool // suspended by PauseAgent or PauseMaster

@@ -14,10 +14,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +26,7 @@ func TestRealCloseEndsExecutorsAndTasks(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
 	tasks.Subscribe(t, m.Addr()).Launch("long", mesos.TaskInfo{Command: &mesos.CommandInfo{Value: new("echo $$ > " + file + "; sleep 600")}})
 	var pid int
-	wait.Until(t, "the task", func() bool {
+	testutil.WaitUntil(t, "the task", func() bool {
 		line, _ := os.ReadFile(file)
 		_, err := fmt.Sscanf(string(line), "%d\n", &pid)
 		return err == nil
@@ -35,7 +34,7 @@ func TestRealCloseEndsExecutorsAndTasks(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if procs.Alive(pid) {
+	if testutil.IsAlive(pid) {
 		t.Errorf("the task, process %d, outlived Close", pid)
 	}
 	if _, err := os.Stat(m.WorkDir()); !errors.Is(err, fs.ErrNotExist) {
@@ -51,7 +50,7 @@ func TestRealTasksInheritOnlyWhatSparkNeeds(t *testing.T) {
 	command := `echo "$JAVA_HOME,$SPARK_LOCAL_IP,$OTHER" > ` + file
 	tasks.Subscribe(t, m.Addr()).Launch("echo", mesos.TaskInfo{Command: &mesos.CommandInfo{Value: &command}})
 	var line []byte
-	wait.Until(t, "the task", func() bool {
+	testutil.WaitUntil(t, "the task", func() bool {
 		line, _ = os.ReadFile(file)
 		return len(line) > 0
 	})

@@ -16,12 +16,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
@@ -206,13 +205,13 @@ type counters struct {
 	t          *testing.T
 	dir, peers string
 	nodes      [3]*counter
-	log        logbuffer.Buffer
+	log        testutil.LogBuffer
 	sum        int // what each node should have
 }
 
 type counter struct {
 	in   io.Writer
-	out  logbuffer.Buffer
+	out  testutil.LogBuffer
 	kill func()
 }
 
@@ -227,7 +226,7 @@ func startCounters(t *testing.T, program string, version int, edition string) *c
 }
 
 func newCounters(t *testing.T) *counters {
-	c := &counters{t: t, dir: t.TempDir(), peers: port.Addr(t) + "," + port.Addr(t) + "," + port.Addr(t)}
+	c := &counters{t: t, dir: t.TempDir(), peers: netutil.ReserveAddr(t) + "," + netutil.ReserveAddr(t) + "," + netutil.ReserveAddr(t)}
 	t.Cleanup(func() {
 		if t.Failed() || c.log.Contains("differ") || c.log.Contains("instead of a copy") {
 			t.Errorf("want no failure and no warning of a difference; the nodes logged:\n%s", c.log.String())
@@ -290,7 +289,7 @@ func (c *counters) ask(i int, verb string) string {
 	n := c.nodes[i]
 	before := len(n.out.String())
 	fmt.Fprintln(n.in, verb)
-	wait.Until(c.t, "an answer to "+verb, func() bool { return strings.HasSuffix(n.out.String()[before:], "\n") })
+	testutil.WaitUntil(c.t, "an answer to "+verb, func() bool { return strings.HasSuffix(n.out.String()[before:], "\n") })
 	return strings.TrimSpace(n.out.String()[before:])
 }
 
@@ -303,5 +302,5 @@ func (c *counters) want(i int, verb string, want any) {
 
 func (c *counters) until(i int, verb string, want any) {
 	c.t.Helper()
-	wait.Until(c.t, fmt.Sprintf("%s on n%d to give %v", verb, i, want), func() bool { return c.ask(i, verb) == fmt.Sprint(want) })
+	testutil.WaitUntil(c.t, fmt.Sprintf("%s on n%d to give %v", verb, i, want), func() bool { return c.ask(i, verb) == fmt.Sprint(want) })
 }

@@ -1,6 +1,6 @@
 // Package scale creates the replicated state of a large installation in seconds, by applying
 // the commands that would have produced it. A cluster can restore it. Tests and benchmarks use
-// it, together with the simulated tasks of internal/program/dev/localmesos.
+// it, together with the simulated tasks of internal/localmesos.
 package scale
 
 import (
@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -60,13 +61,13 @@ func State(d Drivers) (*fsm.State, error) {
 	b := &builder{state: fsm.New(), nowMs: startMs, random: rand.New(rand.NewPCG(1, 2))}
 	policy := fsm.DefaultPolicy()
 	policy.MaxDrivers, policy.RetainedDrivers = 10_000_000, 10_000_000
-	b.apply(fsm.NumberSetPolicy, policy)
-	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+	b.apply(fsmpb.NumberSetPolicy, policy)
+	b.apply(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
 		Event: fsm.FrameworkSubscribe, FrameworkId: FrameworkID, Master: "http://127.0.0.1:5050",
 	})
 	plain := b.submission(nil)
 	for i := range d.Finished {
-		b.finish(b.apply(fsm.NumberSubmitDriver, plain).DriverId, i)
+		b.finish(b.apply(fsmpb.NumberSubmitDriver, plain).DriverId, i)
 	}
 	shapes := []*fsmpb.SubmitDriver{plain}
 	if d.Shapes > 0 {
@@ -76,7 +77,7 @@ func State(d Drivers) (*fsm.State, error) {
 		}
 	}
 	for i := range d.Queued {
-		b.apply(fsm.NumberSubmitDriver, shapes[i%len(shapes)])
+		b.apply(fsmpb.NumberSubmitDriver, shapes[i%len(shapes)])
 	}
 	for i := range d.Schedules {
 		b.addSchedule(i, i*24*60/d.Schedules, plain)
@@ -139,7 +140,7 @@ type builder struct {
 
 // apply applies a command that is expected to succeed. If the command fails, apply records the error and returns an
 // empty result.
-func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
+func (b *builder) apply(n fsmpb.Number, body proto.Message) *fsmpb.Result {
 	b.index++
 	b.nowMs += 10
 	stamp := fsm.Stamp{TimeMs: b.nowMs}
@@ -148,7 +149,7 @@ func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	entry, err := fsm.Encode(n, stamp, body)
 	var r *fsmpb.Result
 	if err == nil {
-		r, err = fsm.DecodeResult(b.state.Apply(b.index, entry))
+		r, err = fsmpb.DecodeResult(b.state.Apply(b.index, entry))
 	}
 	if err == nil {
 		err = fsm.ResultError(r)
@@ -163,12 +164,12 @@ func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 // finish runs a queued driver to completion in a single attempt. i selects the agent.
 func (b *builder) finish(id string, i int) {
 	agent, host := fmt.Sprint("scale-S", i%2000), fmt.Sprintf("agent-%04d.example.org", i%2000)
-	b.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+	b.apply(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
 		DriverId: id, TaskId: id, AgentId: agent, AgentHost: host, FrameworkId: FrameworkID + "-" + id,
 	}}})
-	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFinished} {
+	for _, state := range []fsm.TaskState{fsmpb.TaskRunning, fsmpb.TaskFinished} {
 		uuid := binary.BigEndian.AppendUint64(nil, b.random.Uint64())
-		b.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{
+		b.apply(fsmpb.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{
 			TaskId: id, State: int32(state), AgentId: agent, ExecutorId: id,
 			Uuid: binary.BigEndian.AppendUint64(uuid, b.random.Uint64()), Timestamp: float64(b.nowMs) / 1000,
 			HasSource: true, Source: 2, Message: "Command exited with status 0",
@@ -184,9 +185,9 @@ func AppID(i int) string { return fmt.Sprintf("app-notebook-%04d", i) }
 
 // addSchedule adds a schedule that runs at a minute of each day.
 func (b *builder) addSchedule(i, minute int, driver *fsmpb.SubmitDriver) {
-	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+	b.apply(fsmpb.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
 		Name: ScheduleName(i), Cron: fmt.Sprintf("%d %d * * *", minute%60, minute/60), Timezone: "UTC",
-		Overlap: fsm.OverlapForbid, Keep: 10, Driver: driver, User: "reports",
+		Overlap: schedule.OverlapForbid, Keep: 10, Driver: driver, User: "reports",
 	}})
 }
 
@@ -206,7 +207,7 @@ func (b *builder) addApplication(i int, timeout time.Duration) {
 		Properties: map[string]string{"spark.executor.cores": fmt.Sprint(Cores), "spark.cores.max": fmt.Sprint(Executors * Cores)},
 	})
 	b.err = cmp.Or(b.err, err)
-	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+	b.apply(fsmpb.NumberHostApp, &fsmpb.HostApp{
 		FailoverTimeoutMs: timeout.Milliseconds(),
 		App: &fsmpb.RegisterApp{
 			AppId: AppID(i), Name: name, User: currentUser.Username, Spec: spec, FrameworkId: "scale-" + name,

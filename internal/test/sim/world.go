@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -62,7 +62,7 @@ type World struct {
 	needsPadding atomic.Bool    // a link drops large packets in the current round; see Padding
 	supervisors  sync.WaitGroup // one goroutine for each host
 	injections   atomic.Int64   // counts the calls of Inject, to give each its own RNG
-	quiesceMu    longlock.Mutex // serializes whileQuiescent
+	quiesceMu    syncutil.Mutex // serializes whileQuiescent
 
 	// mu guards the fields below, and the mutable fields of all hosts. It is never held while time passes.
 	mu             sync.Mutex

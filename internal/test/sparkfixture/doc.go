@@ -8,5 +8,7 @@
 // missing, the fixture.UnavailableError names it. The first call downloads 317
 // MB (434 MB for Spark 4) and keeps about as much.
 //
+// [StartDispatcher] runs Spark's own dispatcher, and also needs what package realmesos needs.
+//
 // For shell scripts, the command in cmd/sparkfixture prints the paths as JSON.
 package sparkfixture

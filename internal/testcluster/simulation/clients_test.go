@@ -12,8 +12,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 )
 
@@ -138,12 +138,12 @@ func (p *program) setUp(rng sim.RNG) {
 		if _, err := c.SetWebhook(ctx, "default", webhook); err != nil {
 			return err
 		}
-		times := api.ScheduleTimes{Cron: "@every 4s", Keep: 1000, Overlap: fsm.OverlapAllow}
+		times := api.ScheduleTimes{Cron: "@every 4s", Keep: 1000, Overlap: schedule.OverlapAllow}
 		_, err := c.SetSchedule(ctx, scheduleName, api.NewSchedule{ScheduleTimes: times, Submission: submission(scheduleName, "scheduled")}, "")
 		if err != nil {
 			return err
 		}
-		times = api.ScheduleTimes{Cron: "@every 12s", Keep: 1000, Overlap: fsm.OverlapQueueAll}
+		times = api.ScheduleTimes{Cron: "@every 12s", Keep: 1000, Overlap: schedule.OverlapQueueAll}
 		_, err = c.SetSchedule(ctx, periodsName, api.NewSchedule{ScheduleTimes: times, Submission: submission(periodsName, "period")}, "")
 		return err
 	})

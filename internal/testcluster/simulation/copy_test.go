@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -41,7 +40,7 @@ func (p *program) spareCopy(inj sim.Injection) {
 	network := p.Net.Start("spare")
 	defer network.PowerOff()
 	master := &watchedMaster{program: p, framework: p.view().Framework().ID}
-	master.mesos.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(network, net.Dialer{}), DisableKeepAlives: true}}
+	master.mesos.HTTP = &http.Client{Transport: &http.Transport{DialContext: netutil.DialFunc(network, net.Dialer{}), DisableKeepAlives: true}}
 	var invalid error
 	master.mesos.Credentials, invalid = mesosutil.NewCredentials("spark", credentials["spark"])
 	listener, err := network.Listen("spare:5050")
@@ -90,7 +89,7 @@ func (p *program) spareCopy(inj sim.Injection) {
 // until it has seen the cluster, the master is unavailable during the cluster's faults.
 type watchedMaster struct {
 	*program
-	mesos     operator.Client
+	mesos     mesosapi.Client
 	framework string
 	seen      atomic.Bool
 }
@@ -105,7 +104,7 @@ func (m *watchedMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var reply json.RawMessage
-	relay := frameworklist.Master{Call: func(ctx context.Context, _, path string, call []byte, into any) error {
+	relay := mesosapi.Master{Call: func(ctx context.Context, _, path string, call []byte, into any) error {
 		return errors.Join(m.mesos.Call(ctx, "http://"+m.program.mesos.Addr()+path, call, &reply), json.Unmarshal(reply, into))
 	}}
 	f, err := relay.FromList(r.Context(), m.framework)

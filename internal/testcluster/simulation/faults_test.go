@@ -15,10 +15,10 @@ import (
 
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
-	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/agenthealth"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
@@ -60,7 +60,7 @@ func (p *program) Faults() []sim.Fault {
 var failpoints = []string{
 	dispatcher.FailSubscribed, dispatcher.FailSubmitted, dispatcher.FailIntentCommitted, dispatcher.FailAccepted,
 	dispatcher.FailStatusReceived, dispatcher.FailStatusCommitted, dispatcher.FailKillCommitted, dispatcher.FailRunDue,
-	dispatcher.FailRunCommitted, dispatcher.FailWebhookCalled, backend.FailTotalsCommitted,
+	dispatcher.FailRunCommitted, dispatcher.FailWebhookCalled, framework.FailTotalsCommitted,
 }
 
 // injectAtFailpoint injects a fault between two steps of a leader.

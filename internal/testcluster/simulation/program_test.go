@@ -24,7 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -34,7 +34,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.RunSeeds(t, slow.Sample(1, 2), slow.Sample(4, 8), newProgram) }
+func TestSimulation(t *testing.T) {
+	sim.RunSeeds(t, testutil.Sample(1, 2), testutil.Sample(4, 8), newProgram)
+}
 
 // A few seeds would leave out some of the faults.
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
@@ -45,7 +47,7 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
-				for _, fault := range slices.Repeat(strings.Fields(faults), slow.Sample(1, 2)) {
+				for _, fault := range slices.Repeat(strings.Fields(faults), testutil.Sample(1, 2)) {
 					w.AwaitHealthy()
 					w.Sleep(2 * time.Second)
 					w.Inject(fault, w.Follower(), 8*time.Second)
@@ -58,7 +60,7 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 
 // A fault hits a random agent, and the drivers may all be on another, so each is injected several times.
 func TestDriversSurviveBrokenAgentsAndEmptyRegistries(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	// A fault matters only if its agent has a driver, which is so for about half of the seeds.
 	sim.ForSeeds(t, 6, func(t *testing.T, seed uint64) {
 		sim.Run(t, seed, sim.DefaultHardware, newProgram, func(w *sim.World) {
@@ -171,7 +173,7 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 			"spark.mesos.dispatcher.runJobsAsNodeUser": "true",
 		}),
 		Env: func(string) (string, bool) { return "", false }, Failpoint: failpoint, Backends: true,
-		TuneHost: func(c *host.Config) {
+		TuneHost: func(c *apphost.Config) {
 			c.Tune = func(b *backend.Config) {
 				app := b.AppID
 				b.Failpoint = failpoint

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // promisedLimit is what docs/promises.md allows for a leader that is alive, but makes no progress.
@@ -93,7 +93,7 @@ func (p *program) awaitLaunch(limit time.Duration, hosts []*sim.Host, what strin
 }
 
 func TestJobsStartWhileTheLeaderIsStuck(t *testing.T) {
-	for _, place := range append([]string{inFiles, sim.InApply, sim.InLogger}, slow.Sample(engineSteps[:1], engineSteps)...) {
+	for _, place := range append([]string{inFiles, sim.InApply, sim.InLogger}, testutil.Sample(engineSteps[:1], engineSteps)...) {
 		t.Run(place, func(t *testing.T) {
 			var p *program
 			sim.Run(t, 1, sim.DefaultHardware, func(w *sim.World) sim.Program {
@@ -124,7 +124,7 @@ func TestANodeStopsAlthoughItIsStuck(t *testing.T) {
 
 // The maintenance of uploaded files calls the file system while it holds a lock. With a sync.Mutex, virtual time would stand still.
 func TestANodeWithUploadedFilesRecoversWhicheverCallToAFileHangs(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
 		w.AwaitHealthy()
 		h := w.Follower()

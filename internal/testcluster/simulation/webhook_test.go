@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -54,7 +55,7 @@ func (r *receiver) accept(p *program, m api.Notification) {
 		r.omitted[m.ID] = int(m.Count) - len(m.Failures)
 	}
 	for _, one := range append(m.Failures, m) {
-		if one.Kind != fsm.NoticeDriverFailed {
+		if one.Kind != fsmpb.NoticeDriverFailed {
 			continue
 		}
 		if earlier, found := r.failed[one.Subject]; found && earlier != m.ID && p.ledger.unbrokenSince(0) {

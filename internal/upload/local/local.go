@@ -17,7 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
@@ -181,7 +181,7 @@ func (s *Set) split(list, entry string) (path, alias string) {
 		if rest, found := strings.CutPrefix(path, "//localhost/"); found {
 			path = "/" + rest
 		}
-		return filepath.Clean(percent.Decode(path)), alias
+		return filepath.Clean(netutil.DecodePercent(path)), alias
 	}
 	return "", ""
 }

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // Prefix starts every reference.
@@ -43,7 +43,7 @@ func Parse(s string) (Ref, error) {
 
 // NameOrAlias returns the name that the file gets in the sandbox if it is listed in --files: the unescaped alias if
 // there is one, and otherwise Name. An alias that cannot be unescaped is used as written.
-func (r Ref) NameOrAlias() string { return cmp.Or(percent.Decode(r.Alias), r.Name) }
+func (r Ref) NameOrAlias() string { return cmp.Or(netutil.DecodePercent(r.Alias), r.Name) }
 
 // String formats the reference. Commas in the name are escaped, so that it can be part of a list.
 func (r Ref) String() string {

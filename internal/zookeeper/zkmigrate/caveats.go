@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
@@ -72,29 +73,23 @@ func strayTaskCaveats(f *Framework, p *Plan) (all []Caveat) {
 }
 
 // futureLaunches returns the drivers that the cluster may launch: those that are waiting, and running ones that are
-// supervised. It omits those of which the cluster has warned that they cannot be launched again.
-func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
-	launchable := make(map[string]bool, len(taken))
+// supervised. That includes those that the cluster has adopted although it would refuse their submissions.
+func futureLaunches(p *Plan, taken []Line) (drivers []importapi.Driver) {
+	isTaken := make(map[string]bool, len(taken))
 	for _, l := range taken {
-		launchable[l.ID] = !slices.ContainsFunc(l.Warnings, warnsOfNoRelaunch)
+		isTaken[l.ID] = true
 	}
 	for _, d := range p.Drivers {
-		if launchable[d.ID] && (d.State != string(fsm.DriverRunning) || d.Supervise) {
+		if isTaken[d.ID] && (d.State != string(fsm.DriverRunning) || d.Supervise) {
 			drivers = append(drivers, d)
 		}
 	}
 	return drivers
 }
 
-// warnsOfNoRelaunch reports whether a warning about an imported driver says that it cannot be launched again. It reads
-// the text, because api.ImportOutcome has no code for that in 0.9.0.
-func warnsOfNoRelaunch(warning string) bool {
-	return strings.Contains(warning, "cannot be launched again")
-}
-
 // requestedHeap returns the heap in MiB that a driver has asked for, which is what the nodes give it, or 0 if the
 // property is invalid.
-func requestedHeap(d api.ImportDriver) int64 {
+func requestedHeap(d importapi.Driver) int64 {
 	heapBytes, err := sparkconf.DriverMemory.Get(sparkconf.View(d.Submission.SparkProperties))
 	if err != nil {
 		return 0
@@ -104,12 +99,12 @@ func requestedHeap(d api.ImportDriver) int64 {
 
 // storedBySpark2 reports whether a driver shows that the old dispatcher was Spark 2's. The tree doesn't name a release,
 // but Spark 3 stores a driver's memory including the overhead, and Spark 2 without it.
-func storedBySpark2(d api.ImportDriver) bool {
+func storedBySpark2(d importapi.Driver) bool {
 	return d.MemoryMiB == requestedHeap(d) && d.Submission.SparkProperties[sparkconf.DriverOverhead.Name] != "0"
 }
 
 // changeCaveats returns one caveat that lists the changes to a driver's arguments or properties, if there are any.
-func changeCaveats(kind string, d api.ImportDriver, changes []string) []Caveat {
+func changeCaveats(kind string, d importapi.Driver, changes []string) []Caveat {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -124,7 +119,7 @@ func changeCaveats(kind string, d api.ImportDriver, changes []string) []Caveat {
 var placeholder = regexp.MustCompile(`^\{\{[A-Za-z_]\w*\}\}$`)
 
 // changedProperties describes each Spark property that the driver will receive differently.
-func changedProperties(d api.ImportDriver) (changes []string) {
+func changedProperties(d importapi.Driver) (changes []string) {
 	for key, value := range sparkconf.View(d.Submission.SparkProperties).All() {
 		var how string
 		switch {
@@ -144,8 +139,8 @@ func changedProperties(d api.ImportDriver) (changes []string) {
 }
 
 // heapCaveats warns if drivers will get a smaller heap than the old dispatcher gave them.
-func heapCaveats(drivers []api.ImportDriver) []Caveat {
-	smaller := slices.DeleteFunc(slices.Clone(drivers), func(d api.ImportDriver) bool { return requestedHeap(d) >= d.MemoryMiB })
+func heapCaveats(drivers []importapi.Driver) []Caveat {
+	smaller := slices.DeleteFunc(slices.Clone(drivers), func(d importapi.Driver) bool { return requestedHeap(d) >= d.MemoryMiB })
 	if len(smaller) == 0 {
 		return nil
 	}

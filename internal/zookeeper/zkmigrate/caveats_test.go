@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
@@ -20,10 +21,11 @@ func kinds(all []Caveat) string {
 
 func TestOnlyDriversThatMayBeLaunchedDifferentlyAreNamed(t *testing.T) {
 	_, cluster := startNode(t, startMesos(t, localmesos.Options{}).URL(), map[string]string{"spark.mesos.maxDrivers": "2", "spark.mesos.role": "etl", "spark.mesos.principal": "new"})
-	settings := nodeSettings(t.Context(), cluster)
+	settings := nodeSettings(t.Context(), Nodes{cluster})
 	for memory, want := range map[int64]string{
-		1408: "arguments queued, arguments retrying, arguments supervised, properties tab, heap, maxDrivers, principal",
-		1024: "arguments plain, arguments queued, arguments retrying, arguments supervised, properties tab, maxDrivers, principal", // Spark 2
+		1408: "arguments queued, arguments retrying, arguments supervised, arguments invalid, properties tab, heap, maxDrivers, principal",
+		1024: "arguments plain, arguments queued, arguments retrying, arguments supervised, arguments invalid, properties tab, " +
+			"maxDrivers, principal", // Spark 2
 	} {
 		plan := &Plan{FrameworkID: "f"}
 		for _, d := range []struct{ id, state, arg, key, value string }{
@@ -32,16 +34,16 @@ func TestOnlyDriversThatMayBeLaunchedDifferentlyAreNamed(t *testing.T) {
 			{"retrying", "RETRYING", "", "spark.a", ""},
 			{"supervised", "RUNNING", "'a'", "spark.a", ""},
 			{"once", "RUNNING", "'a'", "spark.a", ""},
-			{"invalid", "RUNNING", "'a'", "spark.mesos.dispatcher.queue", "undeclared"},
+			{"invalid", "RUNNING", "'a'", "spark.mesos.dispatcher.queue", "undeclared"}, // it is launched in the default queue
 			{"quarantined", "QUEUED", "'a'", "spark.mesos.dispatcher.queue", "undeclared"},
 			{"tab", "QUEUED", "a", "spark.a", "hunter2\t"},
 		} {
-			plan.Drivers = append(plan.Drivers, api.ImportDriver{ID: d.id, State: d.state, Supervise: d.id != "once", MemoryMiB: memory,
-				Submission: api.ImportSubmission{AppResource: "/a.jar", MainClass: "M", AppArgs: []string{d.arg},
+			plan.Drivers = append(plan.Drivers, importapi.Driver{ID: d.id, State: d.state, Supervise: d.id != "once", MemoryMiB: memory,
+				Submission: importapi.Submission{AppResource: "/a.jar", MainClass: "M", AppArgs: []string{d.arg},
 					SparkProperties: map[string]string{"spark.app.name": "a name", d.key: d.value}}})
 		}
 		r := &Report{DryRun: true}
-		r.add(assert.Must(sendDrivers(t.Context(), cluster, plan, true, func(string, int, int) {})), true)
+		r.add(assert.Must(sendDrivers(t.Context(), Nodes{cluster}, plan, true, func(string, int, int) {})), true)
 		r.findCaveats(plan, settings, &Framework{Listed: true, Roles: []string{"etl"}, User: settings.User})
 		if got := kinds(r.Caveats); got != want || strings.Contains(fmt.Sprint(r.Caveats), "hunter2") {
 			t.Errorf("with %d MiB stored: got %v, want %s, and no values", memory, r.Caveats, want)

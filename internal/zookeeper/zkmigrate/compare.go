@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -50,7 +51,7 @@ const (
 
 // storedDriver is a driver that ZooKeeper holds now.
 type storedDriver struct {
-	driver  *api.ImportDriver // nil if it cannot be decoded
+	driver  *importapi.Driver // nil if it cannot be decoded
 	digest  string
 	origin  origin
 	changed bool // since the import
@@ -61,9 +62,9 @@ type storedDriver struct {
 type comparison struct {
 	plan      *Plan
 	framework api.Framework // the cluster's
-	record    *api.ImportRecord
+	record    *importapi.Record
 	// The maps are by driver ID.
-	recorded map[string]api.ImportEntry // the entries of record
+	recorded map[string]importapi.Entry // the entries of record
 	stored   map[string]*storedDriver   // the drivers in ZooKeeper
 	known    map[string]api.Summary     // the drivers that the cluster retains
 }
@@ -71,7 +72,7 @@ type comparison struct {
 // compare reads the cluster and compares it with a plan. It returns ErrInUse if the cluster has another framework.
 func compare(ctx context.Context, target Target, p *Plan) (*comparison, error) {
 	c := &comparison{
-		plan: p, recorded: map[string]api.ImportEntry{}, stored: map[string]*storedDriver{}, known: map[string]api.Summary{},
+		plan: p, recorded: map[string]importapi.Entry{}, stored: map[string]*storedDriver{}, known: map[string]api.Summary{},
 	}
 	if err := c.readCluster(ctx, target); err != nil {
 		return nil, err
@@ -157,7 +158,7 @@ func (c *comparison) classify(id string, e *storedDriver) (o origin, changed boo
 }
 
 // isAhead reports whether ZooKeeper has a launch or a failure of a driver that the cluster does not know of.
-func isAhead(stored *api.ImportDriver, ours *api.Summary) bool {
+func isAhead(stored *importapi.Driver, ours *api.Summary) bool {
 	if stored.State == string(fsm.DriverQueued) {
 		return false
 	}
@@ -189,7 +190,7 @@ func (c *comparison) resolveUncertain(ctx context.Context, target Target) error 
 		d := o.driver
 		queue := cmp.Or(d.Submission.SparkProperties[sparkconf.Queue.Name], launch.DefaultQueue)
 		switch {
-		case o.Outcome != api.ImportRefused: // the origin stays uncertain
+		case o.Outcome != importapi.Refused: // the origin stays uncertain
 		case !isImportOver(o.Reason):
 			c.stored[d.ID].origin = leftOut
 		case c.record.RetainsAllDrivers && queue == launch.DefaultQueue && d.SubmittedMs > latest:
@@ -200,7 +201,7 @@ func (c *comparison) resolveUncertain(ctx context.Context, target Target) error 
 }
 
 // isImportOver reports whether a valid driver was refused only because the cluster is in use. It reads the text, because
-// api.ImportOutcome has no code for that in 0.9.0.
+// importapi.DriverOutcome has no code for that in 0.9.0.
 func isImportOver(reason string) bool { return strings.HasSuffix(reason, "the import is over") }
 
 // differences returns what the old dispatcher has done that the cluster would miss, sorted by ID. Until the cluster has
@@ -284,7 +285,7 @@ const maxIDLength = 200
 
 // digest returns a hash of what is stored for a driver: of d, or of data if the driver cannot be decoded and d is nil.
 // Clusters keep digests, so the result must be the same in every release.
-func digest(d *api.ImportDriver, data []byte) string {
+func digest(d *importapi.Driver, data []byte) string {
 	if d != nil {
 		s := &d.Submission
 		data = fmt.Appendf(nil, "%+q %+q %+q %+q %v", []string{d.ID, d.State, d.TaskID, d.AgentID, s.AppResource, s.MainClass},

@@ -11,10 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // Drivers in the sample of 3.5.1.
@@ -24,14 +23,14 @@ const (
 )
 
 // unrecorded stores an import as those before command set 8 are stored: without digests, and without the drivers that were left out.
-type unrecorded struct{ *client.Client }
+type unrecorded struct{ Nodes }
 
-func (u unrecorded) Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
+func (u unrecorded) Import(ctx context.Context, r importapi.Request) (*importapi.Response, error) {
 	r.LeftOut = nil
 	for i := range r.Drivers {
 		r.Drivers[i].Digest = ""
 	}
-	return u.Client.Import(ctx, r)
+	return u.Nodes.Import(ctx, r)
 }
 
 func compared(t *testing.T, target Target, files map[string][]byte) *comparison {
@@ -88,7 +87,7 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 			trees := editedSamples(t)
 			expect := func(when string, want map[string]string) {
 				for edit, files := range trees {
-					differences, caveats, err := compared(t, cl, files).check()
+					differences, caveats, err := compared(t, Nodes{cl}, files).check()
 					got := ""
 					for _, d := range differences {
 						got += d.Change
@@ -102,12 +101,12 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 				}
 			}
 			if c.recorded {
-				assert.NoError(t, importAll(t, cl, trees["same"], filepath.Join(t.TempDir(), "left.json")))
+				assert.NoError(t, importAll(t, Nodes{cl}, trees["same"], filepath.Join(t.TempDir(), "left.json")))
 			} else {
-				assert.NoError(t, importAll(t, unrecorded{cl}, trees["same"], filepath.Join(t.TempDir(), "left.json")))
+				assert.NoError(t, importAll(t, unrecorded{Nodes{cl}}, trees["same"], filepath.Join(t.TempDir(), "left.json")))
 			}
 			expect("interrupted", map[string]string{"ended": "gone", "launched": "changed"})
-			_, err := completeImport(t.Context(), cl, oldUUID+"-0000")
+			_, err := completeImport(t.Context(), Nodes{cl}, oldUUID+"-0000")
 			assert.NoError(t, err)
 			expect("complete", c.after)
 		})
@@ -115,7 +114,7 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 }
 
 func TestAChangeInARealZooKeeperStopsTheImportAndItsRepetition(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	store(t, server, DefaultDir, sample(t, "3.5.1"))
 	_, cl := startNode(t, "127.0.0.1:1", nil)
 	o := options(server, DefaultDir)
@@ -126,16 +125,16 @@ func TestAChangeInARealZooKeeperStopsTheImportAndItsRepetition(t *testing.T) {
 			assert.NoError(t, zk.Delete(DefaultDir+"/"+dirQueue+"/"+queuedID))
 		}
 	}
-	if r, err := Run(t.Context(), o, cl); !errors.Is(err, ErrAlive) || r.Complete {
+	if r, err := Run(t.Context(), o, Nodes{cl}); !errors.Is(err, ErrAlive) || r.Complete {
 		t.Fatalf("complete = %t, %v; want an incomplete import and ErrAlive", r.Complete, err)
 	}
 	o.Progress, o.Force = nil, true
 	for _, o.DryRun = range []bool{true, false} {
-		if r, err := Run(t.Context(), o, cl); !errors.Is(err, ErrDiverged) || r.Complete || !strings.Contains(textOf(t, r), queuedID) {
+		if r, err := Run(t.Context(), o, Nodes{cl}); !errors.Is(err, ErrDiverged) || r.Complete || !strings.Contains(textOf(t, r), queuedID) {
 			t.Errorf("forced repetition = %+v, %v; want ErrDiverged for %s", r, err, queuedID)
 		}
 	}
-	if r, err := PlanRollback(t.Context(), o, cl); err != nil || len(r.Deletions)+len(r.Unknown) > 0 {
+	if r, err := PlanRollback(t.Context(), o, Nodes{cl}); err != nil || len(r.Deletions)+len(r.Unknown) > 0 {
 		t.Errorf("PlanRollback = %+v, %v; want nothing to delete or resubmit", r, err)
 	}
 }
@@ -144,7 +143,7 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 	t.Parallel()
 	_, cl := startNode(t, "127.0.0.1:1", map[string]string{"spark.mesos.dispatcher.queue.urgent": ""})
 	files, file := editedSamples(t)["same"], filepath.Join(t.TempDir(), "left.json")
-	assert.NoError(t, importAll(t, cl, files, file))
+	assert.NoError(t, importAll(t, Nodes{cl}, files, file))
 	raw, err := os.ReadFile(file)
 	assert.NoError(t, err)
 	ours := string(raw)
@@ -153,7 +152,7 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 		"notes": false, "null": false, ours + "notes": false, `[{"id":"bad","data":"AA=="}]`: false,
 	} {
 		assert.NoError(t, os.WriteFile(file, []byte(content), 0o600))
-		err, want := importAll(t, cl, files, file), content
+		err, want := importAll(t, Nodes{cl}, files, file), content
 		if reused {
 			want = ours
 		}
@@ -163,7 +162,7 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 	}
 	assert.NoError(t, os.WriteFile(file, raw, 0o600))
 	_, withQueue := startNode(t, "127.0.0.1:1", nil)
-	assert.NoError(t, importAll(t, withQueue, files, file))
+	assert.NoError(t, importAll(t, Nodes{withQueue}, files, file))
 	if got := quarantineIn(t, file); len(got) != 1 || got[0].ID != "bad" {
 		t.Errorf("after the queue was declared, the file has %+v, want only the unreadable node", got)
 	}

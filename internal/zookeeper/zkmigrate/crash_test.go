@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
@@ -46,12 +47,12 @@ func (k *killing) Cluster(ctx context.Context) (*api.Cluster, error) {
 	return c.Cluster(ctx)
 }
 
-func (k *killing) Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
+func (k *killing) Import(ctx context.Context, r importapi.Request) (*importapi.Response, error) {
 	c := k.client()
 	defer c.Close()
 	k.imports++
 	if k.kills == 0 || k.imports <= k.at {
-		return c.Import(ctx, r)
+		return Nodes{c}.Import(ctx, r)
 	}
 	leader := k.t.Leader()
 	state := leader.Inside().State()
@@ -59,7 +60,7 @@ func (k *killing) Import(ctx context.Context, r api.ImportRequest) (*api.ImportR
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		_, _ = c.Import(ctx, r)
+		_, _ = Nodes{c}.Import(ctx, r)
 	}()
 	if k.kills%2 == 0 { // otherwise, anywhere between the request and the log
 		k.t.Until("the leader to have taken drivers in, or to have known them", func() bool {
@@ -92,9 +93,9 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 				name = "large"
 				command, cores = "exit 1", "1000"
 			}
-			p.Drivers = append(p.Drivers, api.ImportDriver{
+			p.Drivers = append(p.Drivers, importapi.Driver{
 				ID: fmt.Sprintf("driver-20261122141233-%05d", i), State: "QUEUED", SubmittedMs: int64(1_795_356_704_000 + i),
-				Submission: api.ImportSubmission{AppArgs: []string{}, SparkProperties: map[string]string{
+				Submission: importapi.Submission{AppArgs: []string{}, SparkProperties: map[string]string{
 					"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.cores": cores,
 					"spark.driver.memory": "32m", "spark.mesos.driver.memoryOverhead": "0",
 				}},

@@ -9,9 +9,8 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate/javaser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 )
 
 // This file decodes the Java objects that Spark's dispatcher stores. The names of classes and fields are those of
@@ -27,17 +26,17 @@ const (
 type retryState struct {
 	retries, waitSeconds int32
 	nextMs               int64             // when the next attempt is due, in Unix milliseconds
-	last                 *api.ImportStatus // the status of the latest failure
+	last                 *importapi.Status // the status of the latest failure
 }
 
 // description is the relevant part of a MesosDriverDescription.
 type description struct {
-	driver api.ImportDriver // without attempts
+	driver importapi.Driver // without attempts
 	retry  *retryState      // nil if the driver has never failed
 }
 
 // decode decodes the data of a node, within the default limits.
-func decode(data []byte) (javaser.Value, error) { return javaser.Decode(data, javaser.Limits{}) }
+func decode(data []byte) (JavaValue, error) { return DecodeJava(data, JavaLimits{}) }
 
 // decodeFrameworkID decodes the node scheduler/frameworkId.
 func decodeFrameworkID(data []byte) (string, error) {
@@ -47,20 +46,20 @@ func decodeFrameworkID(data []byte) (string, error) {
 	}
 	id, isText := v.(string)
 	if !isText || id == "" {
-		return "", fmt.Errorf("its type is %s, not a string", javaser.ClassName(v))
+		return "", fmt.Errorf("its type is %s, not a string", JavaClassName(v))
 	}
 	return id, nil
 }
 
 // description decodes a MesosDriverDescription.
-func (dec *decoder) description(v javaser.Value) description {
+func (dec *decoder) description(v JavaValue) description {
 	o := dec.object(v, classDescription)
 	command := dec.object(o.get("command"), "org.apache.spark.deploy.Command")
 	var d description
-	d.driver = api.ImportDriver{
+	d.driver = importapi.Driver{
 		ID:          field[string](o, "submissionId"),
 		SubmittedMs: o.date("submissionDate"),
-		Submission: api.ImportSubmission{
+		Submission: importapi.Submission{
 			AppResource:          field[string](o, "jarUrl"),
 			MainClass:            field[string](command, "mainClass"),
 			AppArgs:              command.stringSlice("arguments"),
@@ -78,13 +77,13 @@ func (dec *decoder) description(v javaser.Value) description {
 }
 
 // properties decodes a SparkConf. Scala 2.11 mangles the name of its private field.
-func (dec *decoder) properties(v javaser.Value) map[string]string {
+func (dec *decoder) properties(v JavaValue) map[string]string {
 	conf := dec.object(v, "org.apache.spark.SparkConf")
 	return conf.stringMap("settings", "org$apache$spark$SparkConf$$settings")
 }
 
 // retryState decodes a MesosClusterRetryState. It returns nil if dec has failed.
-func (dec *decoder) retryState(v javaser.Value) *retryState {
+func (dec *decoder) retryState(v JavaValue) *retryState {
 	o := dec.object(v, classRetry)
 	r := &retryState{
 		retries:     field[int32](o, "retries"),
@@ -102,8 +101,8 @@ func (dec *decoder) retryState(v javaser.Value) *retryState {
 
 // statusOf converts the parts of a status that the cluster needs. The old dispatcher has processed the status, so it is
 // not acknowledged again, but its UUID identifies duplicates.
-func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
-	out := &api.ImportStatus{
+func statusOf(s *mesos.TaskStatus) *importapi.Status {
+	out := &importapi.Status{
 		State: int32(s.GetState()), Message: strings.ToValidUTF8(s.GetMessage(), "\uFFFD"),
 		AgentID: s.GetAgentID().GetValue(), ExecutorID: s.GetExecutorID().GetValue(),
 		Timestamp: s.GetTimestamp(), UUID: s.UUID,
@@ -118,7 +117,7 @@ func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
 }
 
 // decodeQueued decodes a node of driverQueue.
-func decodeQueued(v javaser.Value) (api.ImportDriver, error) {
+func decodeQueued(v JavaValue) (importapi.Driver, error) {
 	var dec decoder
 	d := dec.description(v).driver
 	d.State = "QUEUED"
@@ -126,7 +125,7 @@ func decodeQueued(v javaser.Value) (api.ImportDriver, error) {
 }
 
 // decodeRetrying decodes a node of retryList. A driver with n failures in a row has had the attempts 0 to n-1.
-func decodeRetrying(v javaser.Value) (api.ImportDriver, error) {
+func decodeRetrying(v JavaValue) (importapi.Driver, error) {
 	var dec decoder
 	desc := dec.description(v)
 	d, r := desc.driver, desc.retry
@@ -145,7 +144,7 @@ func decodeRetrying(v javaser.Value) (api.ImportDriver, error) {
 }
 
 // decodeLaunched decodes a node of launchedDrivers.
-func decodeLaunched(v javaser.Value) (d api.ImportDriver, err error) {
+func decodeLaunched(v JavaValue) (d importapi.Driver, err error) {
 	var dec decoder
 	o := dec.object(v, classSubmission)
 	desc := dec.description(o.get("driverDescription"))
@@ -169,10 +168,10 @@ func decodeLaunched(v javaser.Value) (d api.ImportDriver, err error) {
 }
 
 // decodeDriver decodes a node with the function for its list, and checks that the node is named after its driver.
-func decodeDriver(n Node, decodeEntry func(javaser.Value) (api.ImportDriver, error)) (api.ImportDriver, error) {
+func decodeDriver(n Node, decodeEntry func(JavaValue) (importapi.Driver, error)) (importapi.Driver, error) {
 	v, err := decode(n.Data)
 	if err != nil {
-		return api.ImportDriver{}, err
+		return importapi.Driver{}, err
 	}
 	d, err := decodeEntry(v)
 	if err == nil && d.ID != n.ID {

@@ -9,7 +9,7 @@
 //	retryList/<id>          a supervised driver that waits for its next attempt
 //
 // [Run] reads this tree, imports it into a cluster, and reports the outcome for each driver. [MakePlan] is the step
-// that decodes the tree, with package javaser. It quarantines the nodes that cannot be decoded, with their bytes,
+// that decodes the tree, with [DecodeJava]. It quarantines the nodes that cannot be decoded, with their bytes,
 // rather than drop them. Finished drivers are not in ZooKeeper, because the old dispatcher forgets them when it
 // restarts. [PlanRollback] works out how to return to the old dispatcher. This package never writes to ZooKeeper.
 //

@@ -5,12 +5,12 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestEveryFieldOfAStatusIsImported(t *testing.T) {
-	fill.RoundTrip(t, func(s *api.ImportStatus) *api.ImportStatus {
+	testutil.KeepsEveryField(t, func(s *importapi.Status) *importapi.Status {
 		return statusOf(&mesos.TaskStatus{
 			State: new(mesos.TaskState(s.State)), Message: &s.Message, Timestamp: &s.Timestamp, UUID: s.UUID,
 			Source: new(mesos.TaskStatus_Source(*s.Source)), Reason: new(mesos.TaskStatus_Reason(*s.Reason)),

@@ -25,13 +25,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -84,16 +85,16 @@ func treeOf(files map[string][]byte) *Tree {
 	return t
 }
 
-func dial(t testing.TB, server *zkfixture.Server) *zkconn.Conn {
+func dial(t testing.TB, server *fixture.ZooKeeper) *zookeeper.Conn {
 	t.Helper()
-	c, err := zkconn.Dial(context.Background(), zkconn.Config{Servers: []string{server.Addr()}})
+	c, err := zookeeper.Dial(context.Background(), zookeeper.Config{Servers: []string{server.Addr()}})
 	assert.NoError(t, err)
 	return c
 }
 
 // store writes a sample to ZooKeeper. The directories contain data as well,
 // like those that Curator creates.
-func store(t testing.TB, server *zkfixture.Server, dir string, files map[string][]byte) {
+func store(t testing.TB, server *fixture.ZooKeeper, dir string, files map[string][]byte) {
 	t.Helper()
 	c := dial(t, server)
 	defer c.Close()
@@ -103,7 +104,7 @@ func store(t testing.TB, server *zkfixture.Server, dir string, files map[string]
 			return
 		}
 		mkdir(path.Dir(at))
-		if err := c.Create(at, []byte("127.0.0.1")); err != nil && !errors.Is(err, zkconn.ErrNodeExists) {
+		if err := c.Create(at, []byte("127.0.0.1")); err != nil && !errors.Is(err, zookeeper.ErrNodeExists) {
 			t.Fatal(err)
 		}
 	}
@@ -156,7 +157,7 @@ func startMesos(t testing.TB, o localmesos.Options) *localmesos.Mesos {
 func awaitState(t testing.TB, n *node.Node, id string, want ...fsm.DriverState) *fsm.Driver {
 	t.Helper()
 	var d *fsm.Driver
-	wait.Until(t, id+" reaches an expected state", func() bool {
+	testutil.WaitUntil(t, id+" reaches an expected state", func() bool {
 		var known bool
 		if d, known = n.State().Driver(id); known {
 			if slices.Contains(want, d.State) {
@@ -245,20 +246,20 @@ func lines(all []Line) (ids []string) {
 type memory struct{ batches []int }
 
 func (m *memory) Cluster(context.Context) (*api.Cluster, error) { return &api.Cluster{}, nil }
-func (m *memory) ImportRecord(context.Context) (*api.ImportRecord, error) {
-	return &api.ImportRecord{}, nil
+func (m *memory) ImportRecord(context.Context) (*importapi.Record, error) {
+	return &importapi.Record{}, nil
 }
 func (m *memory) Drivers(context.Context, client.ListOptions) iter.Seq2[api.Summary, error] {
 	return func(func(api.Summary, error) bool) {}
 }
-func (m *memory) Import(_ context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
+func (m *memory) Import(_ context.Context, r importapi.Request) (*importapi.Response, error) {
 	m.batches = append(m.batches, len(r.Drivers))
 	if raw, _ := json.Marshal(r); len(raw) > maxBatchBytes+maxBatchBytes/2 {
 		return nil, errors.New("too large")
 	}
-	out := &api.ImportResponse{Complete: r.Complete}
+	out := &importapi.Response{Complete: r.Complete}
 	for _, d := range r.Drivers {
-		out.Drivers = append(out.Drivers, api.ImportOutcome{ID: d.ID, Outcome: api.ImportImported})
+		out.Drivers = append(out.Drivers, importapi.DriverOutcome{ID: d.ID, Outcome: importapi.Imported})
 	}
 	return out, nil
 }

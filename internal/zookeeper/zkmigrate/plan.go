@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate/javaser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 )
 
 // ErrNeverRegistered means that the old dispatcher never had a framework, so there is nothing to take over from Mesos.
@@ -17,7 +16,7 @@ var ErrNeverRegistered = errors.New("the dispatcher never registered with Mesos:
 type Plan struct {
 	FrameworkID string
 	// Drivers are sorted by submission time, which is the order in which the old dispatcher would launch them.
-	Drivers []api.ImportDriver
+	Drivers []importapi.Driver
 	// Quarantine contains the nodes that cannot be decoded.
 	Quarantine []Quarantined
 	// Notes describe contradictions in the tree.
@@ -36,7 +35,7 @@ type Quarantined struct {
 	// Data is the content of the node, if it cannot be decoded.
 	Data []byte `json:"data,omitempty"`
 	// Driver is the decoded driver, if possible; it can be submitted again.
-	Driver *api.ImportDriver `json:"driver,omitempty"`
+	Driver *importapi.Driver `json:"driver,omitempty"`
 }
 
 // MakePlan decodes a tree. It returns ErrNeverRegistered if there is no framework ID, and another error if the ID
@@ -55,7 +54,7 @@ func MakePlan(t *Tree) (*Plan, error) {
 	// may have run takes precedence, because a driver must not run twice.
 	for _, part := range []struct {
 		nodes  []Node
-		decode func(javaser.Value) (api.ImportDriver, error)
+		decode func(JavaValue) (importapi.Driver, error)
 		name   string
 	}{
 		{t.Launched, decodeLaunched, dirLaunched},
@@ -77,7 +76,7 @@ func MakePlan(t *Tree) (*Plan, error) {
 			p.Drivers = append(p.Drivers, d)
 		}
 	}
-	slices.SortStableFunc(p.Drivers, func(a, b api.ImportDriver) int {
+	slices.SortStableFunc(p.Drivers, func(a, b importapi.Driver) int {
 		return cmp.Or(cmp.Compare(a.SubmittedMs, b.SubmittedMs), cmp.Compare(a.ID, b.ID))
 	})
 	return p, nil
@@ -89,6 +88,6 @@ func (p *Plan) without(q []Quarantined) *Plan {
 	for _, d := range q {
 		excluded[d.ID] = true
 	}
-	isExcluded := func(d api.ImportDriver) bool { return excluded[d.ID] }
+	isExcluded := func(d importapi.Driver) bool { return excluded[d.ID] }
 	return &Plan{FrameworkID: p.FrameworkID, Drivers: slices.DeleteFunc(slices.Clone(p.Drivers), isExcluded)}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -21,7 +21,7 @@ func planOf(t testing.TB, files map[string][]byte) *Plan {
 	return p
 }
 
-func find(t testing.TB, p *Plan, name string) api.ImportDriver {
+func find(t testing.TB, p *Plan, name string) importapi.Driver {
 	t.Helper()
 	for _, d := range p.Drivers {
 		if d.Submission.SparkProperties["spark.app.name"] == name {
@@ -29,13 +29,13 @@ func find(t testing.TB, p *Plan, name string) api.ImportDriver {
 		}
 	}
 	t.Fatalf("no driver is called %q", name)
-	return api.ImportDriver{}
+	return importapi.Driver{}
 }
 
 // checkPython checks the driver that is called python, which has these further properties.
 func checkPython(t *testing.T, p *Plan, further map[string]string) {
 	t.Helper()
-	want := api.ImportSubmission{
+	want := importapi.Submission{
 		AppResource: "http://repo.example/jobs/job.py", AppArgs: []string{"1"},
 		EnvironmentVariables: map[string]string{"SPARK_A": "1", "SPARK_B": "2", "SPARK_C": "3", "SPARK_D": "4", "SPARK_E": "5", "SPARK_F": "6"},
 		SparkProperties: map[string]string{"spark.app.name": "python", "spark.driver.memory": "512m",
@@ -69,7 +69,7 @@ func TestTheTreesOfSparksDispatchersAreDecoded(t *testing.T) {
 			if !maps.Equal(states, want) {
 				t.Errorf("states %v, want %v", states, want)
 			}
-			if !slices.IsSortedFunc(p.Drivers, func(a, b api.ImportDriver) int { return int(a.SubmittedMs - b.SubmittedMs) }) {
+			if !slices.IsSortedFunc(p.Drivers, func(a, b importapi.Driver) int { return int(a.SubmittedMs - b.SubmittedMs) }) {
 				t.Error("drivers are not in the order of their submission")
 			}
 			checkPython(t, p, map[string]string{"spark.mesos.driver.constraints": "rack:a,b"})
@@ -108,7 +108,7 @@ func TestTheTreesOfSparksDispatchersAreDecoded(t *testing.T) {
 	}
 }
 
-// The same classes as serialised by Scala 2.13; see the samples of javaser.
+// The same classes as serialised by Scala 2.13; see the samples in java_test.go.
 func TestATreeOfScala213IsDecoded(t *testing.T) {
 	p := planOf(t, sample(t, "3.5.1-scala2.13"))
 	if len(p.Quarantine)+len(p.Notes) > 0 || len(p.Drivers) != 7 {
@@ -206,6 +206,7 @@ func TestSourcesAreParsedFromZooKeeperURLs(t *testing.T) {
 		{"zk://h1:2181,h2", "", Source{Servers: []string{"h1:2181", "h2:2181"}, Dir: DefaultDir}},
 		{"zk://h1:2181/", "/x/y", Source{Servers: []string{"h1:2181"}, Dir: "/x/y"}},
 		{"zk://h1:2182/chroot/sub", "", Source{Servers: []string{"h1:2182"}, Dir: "/chroot/sub" + DefaultDir}},
+		{"zk://h1:2181", "/spark@prod/a", Source{Servers: []string{"h1:2181"}, Dir: "/spark@prod/a"}},
 		{"zk://u:p/@w@h1", "/x", Source{Servers: []string{"h1:2181"}, User: "u", Password: "p/@w", Dir: "/x"}},
 	} {
 		if got, err := ParseSource(c.url, c.dir); err != nil || !reflect.DeepEqual(got, c.want) {
@@ -216,6 +217,18 @@ func TestSourcesAreParsedFromZooKeeperURLs(t *testing.T) {
 		if got, err := ParseSource(c[0], c[1]); err == nil {
 			t.Errorf("%q was accepted as %+v", c, got)
 		}
+	}
+}
+
+func TestTheErrorForAMalformedSourceHidesThePassword(t *testing.T) {
+	for _, url := range []string{
+		"u:hidden@h1:2181", "ZK://u:hidden@h1", "mesos://zk://u:hidden@h1", "zk://u:hidden@h1:x", "zk://u:hidden@h1//x",
+	} {
+		_, err := ParseSource(url, "")
+		if err == nil {
+			t.Fatalf("%q was accepted, want an error", url)
+		}
+		assert.NotContains(t, err, "hidden")
 	}
 }
 

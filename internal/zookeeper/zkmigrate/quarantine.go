@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // The quarantine file is a JSON array of the drivers that a migration has left out. An operator submits them again from

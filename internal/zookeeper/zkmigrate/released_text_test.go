@@ -8,5 +8,4 @@ import (
 
 func TestWhatReleasedNodesSayAboutAnImportIsRecognized(t *testing.T) {
 	assert.Equal(t, "over", isImportOver("the cluster is in use (its framework is SUBSCRIBED), so the import is over"), true)
-	assert.Equal(t, "no relaunch", warnsOfNoRelaunch("it is adopted but cannot be launched again: no main class"), true)
 }

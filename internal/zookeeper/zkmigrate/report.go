@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -74,14 +74,14 @@ func (r *Report) add(outcomes []outcome, dryRun bool) {
 			line.TaskID, line.AgentID = "", ""
 		}
 		switch {
-		case o.Outcome == api.ImportRefused && r.Already:
+		case o.Outcome == importapi.Refused && r.Already:
 			r.Gone = append(r.Gone, line)
-		case o.Outcome == api.ImportRefused && dryRun:
+		case o.Outcome == importapi.Refused && dryRun:
 			r.Quarantine = append(r.Quarantine, Quarantined{ID: d.ID, Reason: o.Reason, Driver: d})
 		case dryRun && !r.DryRun && !r.Already: // the import will report on this driver
-		case o.Outcome == api.ImportRefused:
+		case o.Outcome == importapi.Refused:
 			r.Refused = append(r.Refused, line)
-		case o.Outcome == api.ImportKnown:
+		case o.Outcome == importapi.Known:
 			r.Known = append(r.Known, line)
 		default:
 			r.Imported = append(r.Imported, line)
@@ -103,7 +103,7 @@ func (r *Report) WriteText(w io.Writer) error {
 		}
 		fmt.Fprintf(&b, "\n%s: %d\n", title, len(lines))
 		for _, l := range lines {
-			fmt.Fprintf(&b, "  %-9s %s  %s", l.State, l.ID, l.Name)
+			fmt.Fprintf(&b, "  %-9s %s  %s", l.State, printable(l.ID), printable(l.Name))
 			if l.TaskID != "" {
 				fmt.Fprintf(&b, "  task %s on agent %s", l.TaskID, l.AgentID)
 			}
@@ -113,7 +113,7 @@ func (r *Report) WriteText(w io.Writer) error {
 			fmt.Fprintln(&b)
 			for _, text := range append(l.Warnings, l.Reason) {
 				if text != "" {
-					fmt.Fprintf(&b, "            %s\n", text)
+					fmt.Fprintf(&b, "            %s\n", printable(text))
 				}
 			}
 		}
@@ -131,7 +131,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	if len(r.Quarantine) > 0 {
 		fmt.Fprintf(&b, "\ncannot be taken over: %d\n", len(r.Quarantine))
 		for _, q := range r.Quarantine {
-			fmt.Fprintf(&b, "  %s  %s\n", q.ID, q.Reason)
+			fmt.Fprintf(&b, "  %s  %s\n", printable(q.ID), printable(q.Reason))
 		}
 	}
 	for _, text := range r.Warnings {

@@ -24,7 +24,7 @@ import (
 var ErrConnected = errors.New("the cluster can still reach Mesos, so more drivers can start or end, and would then run twice. " +
 	"Add --retire, or restart all nodes with --master mesos://127.0.0.1:1 and try again; for a preview, add --dry-run")
 
-// RollbackTarget is the cluster that hands its drivers back; *client.Client implements it.
+// RollbackTarget is the cluster that hands its drivers back; [Nodes] implements it.
 type RollbackTarget interface {
 	Target
 	Get(ctx context.Context, id string) (*api.Driver, error)

@@ -19,7 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 

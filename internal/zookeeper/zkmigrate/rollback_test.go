@@ -9,10 +9,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
@@ -40,8 +41,8 @@ func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
 	} {
 		cmp := &comparison{
 			plan:      &Plan{paths: map[string][]string{"d": {"/first", "/second"}}},
-			framework: api.Framework{ID: "fw", State: c.framework}, record: &api.ImportRecord{},
-			stored: map[string]*storedDriver{"d": {origin: c.origin, driver: &api.ImportDriver{State: c.stored, TaskID: "d"}}},
+			framework: api.Framework{ID: "fw", State: c.framework}, record: &importapi.Record{},
+			stored: map[string]*storedDriver{"d": {origin: c.origin, driver: &importapi.Driver{State: c.stored, TaskID: "d"}}},
 		}
 		if c.ours != "" {
 			cmp.known = map[string]api.Summary{"d": {ID: "d", State: c.ours, TaskID: c.task, Supervise: true}}
@@ -94,7 +95,7 @@ func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
 	f, err := findFramework(strings.NewReader(`{"frameworks": [{"id": "fw", "tasks": [
 		{"id": "a", "state": "TASK_RUNNING"}, {"id": "stray", "state": "TASK_RUNNING"}, {"id": "c", "state": "TASK_FINISHED"}]}]}`), "fw")
 	assert.NoError(t, err)
-	plan := &Plan{Drivers: []api.ImportDriver{{ID: "a", TaskID: "a", State: "RUNNING"}}}
+	plan := &Plan{Drivers: []importapi.Driver{{ID: "a", TaskID: "a", State: "RUNNING"}}}
 	for name, c := range map[string]struct {
 		report Report
 		want   string
@@ -119,13 +120,13 @@ func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
 func TestARollbackNamesWhatTheOldDispatcherWillLaunch(t *testing.T) {
 	c := &comparison{
 		plan:      &Plan{paths: map[string][]string{}},
-		framework: api.Framework{ID: "fw", State: "DISCONNECTED"}, record: &api.ImportRecord{},
+		framework: api.Framework{ID: "fw", State: "DISCONNECTED"}, record: &importapi.Record{},
 		stored: map[string]*storedDriver{
-			"finished":    {origin: imported, driver: &api.ImportDriver{State: "QUEUED"}},
-			"killed":      {origin: leftOut, driver: &api.ImportDriver{State: "RUNNING", Supervise: true}},
-			"quarantined": {origin: leftOut, driver: &api.ImportDriver{State: "QUEUED"}},
-			"queued":      {origin: imported, driver: &api.ImportDriver{State: "QUEUED"}},
-			"running":     {origin: imported, driver: &api.ImportDriver{State: "RUNNING", Supervise: true}},
+			"finished":    {origin: imported, driver: &importapi.Driver{State: "QUEUED"}},
+			"killed":      {origin: leftOut, driver: &importapi.Driver{State: "RUNNING", Supervise: true}},
+			"quarantined": {origin: leftOut, driver: &importapi.Driver{State: "QUEUED"}},
+			"queued":      {origin: imported, driver: &importapi.Driver{State: "QUEUED"}},
+			"running":     {origin: imported, driver: &importapi.Driver{State: "RUNNING", Supervise: true}},
 			"unreadable":  {origin: leftOut},
 		},
 		known: map[string]api.Summary{"finished": {State: "FINISHED"}, "queued": {State: "QUEUED"}, "running": {State: "RUNNING"}},
@@ -143,15 +144,15 @@ func TestARollbackNamesWhatTheOldDispatcherWillLaunch(t *testing.T) {
 }
 
 func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	mesos := startMesos(t, localmesos.Options{Resources: "cpus:0.05;mem:64"}) // too small for any driver
 	store(t, server, DefaultDir, sample(t, "3.5.1"))
 	n, c := startNode(t, mesos.Addr(), nil)
 	ctx, o := t.Context(), options(server, DefaultDir)
-	_, err := Run(ctx, o, c)
+	_, err := Run(ctx, o, Nodes{c})
 	assert.NoError(t, err)
 	subscribed := func() bool { return n.LeaderStatus().Subscribed }
-	wait.Until(t, "the subscription", subscribed)
+	testutil.WaitUntil(t, "the subscription", subscribed)
 	job := api.CreateRequest{
 		Action: "CreateSubmissionRequest", ClientSparkVersion: "3.5.1", AppResource: "app.jar", MainClass: "Main",
 		AppArgs: []string{"a b"}, EnvironmentVariables: map[string]string{},
@@ -162,11 +163,11 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 
 	o.Retire, o.DryRun = true, true
 	o.Submissions = filepath.Join(t.TempDir(), "submissions")
-	if r, err := PlanRollback(ctx, o, c); err != nil || r.Retired || n.State().Framework().Retired || len(r.Saved) > 0 {
+	if r, err := PlanRollback(ctx, o, Nodes{c}); err != nil || r.Retired || n.State().Framework().Retired || len(r.Saved) > 0 {
 		t.Fatalf("the dry run returned %+v, %v; want no change", r, err)
 	}
 	o.DryRun = false
-	r, err := PlanRollback(ctx, o, c)
+	r, err := PlanRollback(ctx, o, Nodes{c})
 	if err != nil || !r.Retired || len(r.Saved) != 1 || !strings.Contains(strings.Join(r.Warnings, ""), "lacks its secrets") {
 		t.Fatalf("the rollback returned %+v, %v; want it to retire the cluster and save %s", r, err, waiting.SubmissionID)
 	}
@@ -176,17 +177,17 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 	for _, name := range []string{filepath.Base(r.Saved[0]), queuedID + ".json", "another-cluster.json"} {
 		assert.NoError(t, os.WriteFile(filepath.Join(o.Submissions, name), []byte("edited"), 0o600))
 	}
-	_, err = PlanRollback(ctx, o, c)
+	_, err = PlanRollback(ctx, o, Nodes{c})
 	assert.NoError(t, err)
 	left, _ := filepath.Glob(filepath.Join(o.Submissions, "*.json"))
 	if saved, _ := os.ReadFile(r.Saved[0]); len(left) != 2 || string(saved) != "edited" {
 		t.Errorf("a repetition has left %v, with %s; want the edited file and that of the other cluster", left, saved)
 	}
-	wait.Until(t, "the end of the subscription", func() bool { return !subscribed() })
-	if _, err := Run(ctx, o, c); !errors.Is(err, ErrInUse) {
+	testutil.WaitUntil(t, "the end of the subscription", func() bool { return !subscribed() })
+	if _, err := Run(ctx, o, Nodes{c}); !errors.Is(err, ErrInUse) {
 		t.Errorf("another migration returned %v, want ErrInUse", err)
 	}
 	_, err = c.Reinstate(ctx)
 	assert.NoError(t, err)
-	wait.Until(t, "a new subscription", subscribed)
+	testutil.WaitUntil(t, "a new subscription", subscribed)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
@@ -24,12 +25,28 @@ var (
 	ErrInUse = errors.New("the cluster is in use and cannot take over drivers")
 )
 
-// Target is the cluster that takes over; *client.Client implements it.
+// Target is the cluster that takes over; [Nodes] implements it.
 type Target interface {
-	Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error)
+	Import(ctx context.Context, r importapi.Request) (*importapi.Response, error)
 	Cluster(ctx context.Context) (*api.Cluster, error)
-	ImportRecord(ctx context.Context) (*api.ImportRecord, error)
+	ImportRecord(ctx context.Context) (*importapi.Record, error)
 	Drivers(ctx context.Context, o client.ListOptions) iter.Seq2[api.Summary, error]
+}
+
+// Nodes is the Target, and the RollbackTarget, that a client reaches.
+type Nodes struct{ *client.Client }
+
+// Import hands drivers to the nodes. It is safe to repeat. The error is a *client.APIError with Status 409 if the cluster has
+// another framework. Refused drivers are not an error: check their outcomes.
+func (n Nodes) Import(ctx context.Context, r importapi.Request) (*importapi.Response, error) {
+	response := new(importapi.Response)
+	return response, n.PostJSON(ctx, "/v1/admin/import", r, response)
+}
+
+// ImportRecord returns what the old dispatcher had stored when its drivers were imported.
+func (n Nodes) ImportRecord(ctx context.Context) (*importapi.Record, error) {
+	record := new(importapi.Record)
+	return record, n.GetJSON(ctx, "/v1/admin/import/record", record)
 }
 
 // Options configure Run and PlanRollback.

@@ -15,22 +15,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
-func options(server *zkfixture.Server, dir string) Options {
+func options(server *fixture.ZooKeeper, dir string) Options {
 	return Options{Source: Source{Servers: []string{server.Addr()}, Dir: dir}, Watch: 50 * time.Millisecond}
 }
 
 // A complete migration: tasks launched by the old dispatcher run on Mesos, its
 // tree is in a real ZooKeeper, and a new cluster takes over.
 func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	mesos := startMesos(t, localmesos.Options{Resources: "cpus:2;mem:4096;disk:100"})
 	end := filepath.Join(t.TempDir(), "end")
 	const plain, relaunched, vanished = "driver-20261122141143-0001", "driver-20261122141229-0006", "driver-20261122141144-0002"
@@ -42,14 +42,14 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	n, c := startNode(t, mesos.Addr(), nil)
 	ctx := t.Context()
 
-	wait.Until(t, "the new cluster reports what it is waiting for", func() bool {
+	testutil.WaitUntil(t, "the new cluster reports what it is waiting for", func() bool {
 		_, checks := n.Ready(t.Context())
 		return n.LeaderStatus().Err != nil && strings.Contains(n.LeaderStatus().Err.Error(), "migrate") && strings.Contains(fmt.Sprint(checks), "migrate")
 	})
 	// A dry run changes nothing.
 	o := options(server, "/old/tree")
 	o.DryRun = true
-	r, err := Run(ctx, o, c)
+	r, err := Run(ctx, o, Nodes{c})
 	assert.NoError(t, err)
 	assert.Equal(t, "drivers that the dry run would import", len(r.Imported), 11)
 	assert.Equal(t, "whether the dry run is complete", r.Complete, false)
@@ -57,7 +57,7 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	assert.Equal(t, "the framework ID after the dry run", n.State().Framework().ID, "")
 
 	o.DryRun = false
-	r, err = Run(ctx, o, c)
+	r, err = Run(ctx, o, Nodes{c})
 	if err != nil || !r.Complete || r.Already || r.FrameworkID != framework || len(r.Quarantine) > 0 {
 		t.Fatalf("Run = %+v, %v; want a complete first import of framework %s, with nothing quarantined", r, err, framework)
 	}
@@ -71,7 +71,7 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 
 	// Running tasks are adopted under the old framework id.
 	for _, id := range []string{plain, relaunched} {
-		wait.Until(t, id+" is adopted", func() bool {
+		testutil.WaitUntil(t, id+" is adopted", func() bool {
 			d, _ := n.State().Driver(id)
 			return d.State == fsm.DriverRunning && d.Current().Last != nil
 		})
@@ -91,7 +91,7 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 
 	// A second run changes nothing.
 	before := n.State().Counts()
-	r, err = Run(ctx, o, c)
+	r, err = Run(ctx, o, Nodes{c})
 	assert.NoError(t, err)
 	assert.Equal(t, "whether the second run finds the import done", r.Already, true)
 	assert.Equal(t, "whether the second run is complete", r.Complete, true)
@@ -99,7 +99,7 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	assert.Equal(t, "drivers imported by the second run", len(r.Imported), 0)
 	assert.Equal(t, "the counts after the second run", n.State().Counts(), before)
 
-	if _, err := PlanRollback(ctx, o, c); !errors.Is(err, ErrConnected) {
+	if _, err := PlanRollback(ctx, o, Nodes{c}); !errors.Is(err, ErrConnected) {
 		t.Errorf("PlanRollback while subscribed returned %v, want ErrConnected", err)
 	}
 
@@ -107,7 +107,7 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	// first, in its own order, and launched drivers keep their numbering.
 	assert.NoError(t, os.WriteFile(end, nil, 0o644))
 	awaitState(t, n, plain, fsm.DriverFinished)
-	wait.Until(t, "a waiting driver is launched", func() bool {
+	testutil.WaitUntil(t, "a waiting driver is launched", func() bool {
 		launched := false
 		n.State().View().After(0, func(d *fsm.Driver) bool {
 			launched = launched || d.ID != plain && d.ID != relaunched && d.Current() != nil && d.Current().AgentHost != ""
@@ -160,7 +160,7 @@ func checkWaiting(t *testing.T, v *fsm.View) {
 }
 
 func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	files := sample(t, "2.4.8")
 	files[dirQueue+"/driver-bad"] = []byte("garbage")
 	store(t, server, DefaultDir, files)
@@ -168,7 +168,7 @@ func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.
 	// declared.
 	n, c := startNode(t, "127.0.0.1:1", map[string]string{"spark.mesos.dispatcher.queue.urgent": ""})
 	o := options(server, DefaultDir)
-	r, err := Run(t.Context(), o, c)
+	r, err := Run(t.Context(), o, Nodes{c})
 	if !errors.Is(err, ErrQuarantine) || len(r.Quarantine) != 2 || r.Complete {
 		t.Fatalf("Run = %+v, %v; want an incomplete import with 2 quarantined drivers, and ErrQuarantine", r, err)
 	}
@@ -179,7 +179,7 @@ func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.
 		t.Errorf("want the report to say that driver-bad cannot be read and that the cluster has not taken over, got:\n%s", text)
 	}
 	o.Quarantine = filepath.Join(t.TempDir(), "missing", "left.json")
-	r, err = Run(t.Context(), o, c)
+	r, err = Run(t.Context(), o, Nodes{c})
 	if !errors.Is(err, os.ErrNotExist) || r.Complete {
 		t.Fatalf("Run = %+v, %v; want an incomplete import and the error %q", r, err, os.ErrNotExist)
 	}
@@ -187,7 +187,7 @@ func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.
 		t.Fatalf("counts after the quarantine could not be saved = %+v, want no drivers", n.State().Counts())
 	}
 	o.Quarantine = filepath.Join(t.TempDir(), "left.json")
-	r, err = Run(t.Context(), o, c)
+	r, err = Run(t.Context(), o, Nodes{c})
 	kept := quarantineIn(t, o.Quarantine)
 	if err != nil || !r.Complete || len(kept) != len(r.Quarantine) || len(r.Imported) != r.Drivers-len(kept) {
 		t.Fatalf("Run = %+v, %v; want a complete import of all but the %d drivers that were saved in quarantine", r, err, len(kept))
@@ -202,19 +202,21 @@ func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.
 
 func TestARunningDriverIsAdoptedEvenIfItCouldNotBeLaunchedHere(t *testing.T) {
 	n, c := startNode(t, "127.0.0.1:1", nil)
-	wait.Until(t, "there is a leader", func() bool { return n.Service().Leader() != "" })
-	odd := api.ImportSubmission{AppResource: "http://r/a.jar", MainClass: "M", SparkProperties: map[string]string{"spark.app.name": "odd", "spark.mesos.dispatcher.queue": "gone"}}
-	running := api.ImportDriver{ID: "driver-1", Submission: odd, State: "RUNNING", TaskID: "driver-1", Cores: 2, MemoryMiB: 500}
-	queued := api.ImportDriver{ID: "driver-2", Submission: odd, State: "QUEUED"}
-	reply, err := c.Import(t.Context(), api.ImportRequest{FrameworkID: "fw", Complete: true, Drivers: []api.ImportDriver{running, queued}})
+	testutil.WaitUntil(t, "there is a leader", func() bool { return n.Service().Leader() != "" })
+	odd := importapi.Submission{AppResource: "http://r/a.jar", MainClass: "M",
+		SparkProperties: map[string]string{"spark.app.name": "odd", "spark.driver.cores": "many"}}
+	running := importapi.Driver{ID: "driver-1", Submission: odd, State: "RUNNING", TaskID: "driver-1", Cores: 2, MemoryMiB: 500}
+	queued := importapi.Driver{ID: "driver-2", Submission: odd, State: "QUEUED"}
+	reply, err := Nodes{c}.Import(t.Context(),
+		importapi.Request{FrameworkID: "fw", Complete: true, Drivers: []importapi.Driver{running, queued}})
 	if err != nil || reply.Complete {
 		t.Fatalf("Import = %+v, %v; want an incomplete import and no error", reply, err)
 	}
-	if reply.Drivers[0].Outcome != api.ImportImported || len(reply.Drivers[0].Warnings) == 0 {
+	if reply.Drivers[0].Outcome != importapi.Imported || len(reply.Drivers[0].Warnings) == 0 {
 		t.Fatalf("running driver = %+v, want it imported with a warning", reply.Drivers[0])
 	}
-	if reply.Drivers[1].Outcome != api.ImportRefused || !strings.Contains(reply.Drivers[1].Reason, "queue") {
-		t.Fatalf("queued driver = %+v, want it refused for its queue", reply.Drivers[1])
+	if reply.Drivers[1].Outcome != importapi.Refused || !strings.Contains(reply.Drivers[1].Reason, "cores") {
+		t.Fatalf("queued driver = %+v, want it refused for its cores", reply.Drivers[1])
 	}
 	if d, _ := n.State().Driver("driver-1"); d.State != fsm.DriverRunning || d.Cores != 2 || d.MemMiB != 500 || d.Name != "odd" {
 		t.Errorf("adopted driver = %+v, want 'odd' running with 2 cores and 500 MiB", d)
@@ -222,21 +224,21 @@ func TestARunningDriverIsAdoptedEvenIfItCouldNotBeLaunchedHere(t *testing.T) {
 }
 
 func TestAnotherFrameworkInARealZooKeeperIsRefused(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	store(t, server, DefaultDir, sample(t, "3.5.1"))
 	n, c := startNode(t, "127.0.0.1:1", nil)
-	wait.Until(t, "there is a leader", func() bool { return n.Service().Leader() != "" })
+	testutil.WaitUntil(t, "there is a leader", func() bool { return n.Service().Leader() != "" })
 	assert.NoError(t, n.Service().CompleteImport(t.Context(), "another"))
-	r, err := Run(t.Context(), options(server, DefaultDir), c)
+	r, err := Run(t.Context(), options(server, DefaultDir), Nodes{c})
 	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "awaitMigration") || len(r.Imported) > 0 {
 		t.Errorf("Run = %+v, %v; want nothing imported, and ErrInUse with a mention of awaitMigration", r, err)
 	}
-	_, err = c.Import(t.Context(), api.ImportRequest{FrameworkID: oldUUID, Complete: true})
+	_, err = Nodes{c}.Import(t.Context(), importapi.Request{FrameworkID: oldUUID, Complete: true})
 	assert.ErrorContains(t, err, "another")
 }
 
 func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	files := sample(t, "3.5.1")
 	store(t, server, DefaultDir, files)
 	o, untouched := options(server, DefaultDir), &memory{}
@@ -290,7 +292,7 @@ func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 		}
 	}()
 	alive := false
-	wait.Until(t, "the writer is noticed", func() bool {
+	testutil.WaitUntil(t, "the writer is noticed", func() bool {
 		_, err := Run(ctx, o, &memory{})
 		alive = errors.Is(err, ErrAlive)
 		return alive
@@ -300,7 +302,7 @@ func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 }
 
 func TestMigratingFromAnEmptyRealZooKeeperIsAnError(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	if _, err := Run(t.Context(), options(server, "/nothing"), &memory{}); !errors.Is(err, ErrNoTree) {
 		t.Errorf("Run on a missing directory returned %v, want ErrNoTree", err)
 	}
@@ -309,10 +311,11 @@ func TestMigratingFromAnEmptyRealZooKeeperIsAnError(t *testing.T) {
 func TestBatchesAreBoundedInNumberAndSize(t *testing.T) {
 	p := &Plan{FrameworkID: "fw"}
 	for range 2*maxBatchDrivers + 50 {
-		p.Drivers = append(p.Drivers, api.ImportDriver{ID: "driver"})
+		p.Drivers = append(p.Drivers, importapi.Driver{ID: "driver"})
 	}
 	for range 5 {
-		p.Drivers = append(p.Drivers, api.ImportDriver{ID: "driver", Submission: api.ImportSubmission{AppArgs: []string{strings.Repeat("x", 400_000)}}})
+		p.Drivers = append(p.Drivers,
+			importapi.Driver{ID: "driver", Submission: importapi.Submission{AppArgs: []string{strings.Repeat("x", 400_000)}}})
 	}
 	m := &memory{}
 	r := &Report{}

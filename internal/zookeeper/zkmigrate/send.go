@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 )
 
 // This file has the requests with which an import sends the drivers to the cluster.
@@ -18,8 +18,8 @@ const (
 
 // outcome is the cluster's response for one driver.
 type outcome struct {
-	api.ImportOutcome
-	driver *api.ImportDriver
+	importapi.DriverOutcome
+	driver *importapi.Driver
 }
 
 // sendDrivers imports the drivers of a plan in batches, or only has the cluster check them if dryRun is set. Even if it
@@ -45,7 +45,7 @@ func sendDrivers(
 			end++
 		}
 		batch := p.Drivers[begin:end]
-		reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: p.FrameworkID, DryRun: dryRun, Drivers: batch})
+		reply, err := target.Import(ctx, importapi.Request{FrameworkID: p.FrameworkID, DryRun: dryRun, Drivers: batch})
 		if err != nil {
 			if !dryRun {
 				err = fmt.Errorf("the import is incomplete, with %d of %d drivers confirmed; run the same command again: %w", begin, len(p.Drivers), err)
@@ -57,7 +57,7 @@ func sendDrivers(
 		}
 		for i, o := range reply.Drivers {
 			outcomes = append(outcomes, outcome{o, &batch[i]})
-			if o.Outcome == api.ImportRefused {
+			if o.Outcome == importapi.Refused {
 				refused++
 			}
 		}
@@ -78,13 +78,13 @@ func recordLeftOut(ctx context.Context, target Target, frameworkID string, remai
 		batch := remaining[:min(len(remaining), maxBatchDrivers)]
 		remaining = remaining[len(batch):]
 		last = len(remaining) == 0
-		record := &api.ImportLeftOut{Digests: make(map[string]string), Last: last}
+		record := &importapi.LeftOut{Digests: make(map[string]string), Last: last}
 		for _, q := range batch {
 			if len(q.ID) <= maxIDLength {
 				record.Digests[q.ID] = digest(q.Driver, q.Data)
 			}
 		}
-		if _, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, LeftOut: record}); err != nil {
+		if _, err := target.Import(ctx, importapi.Request{FrameworkID: frameworkID, LeftOut: record}); err != nil {
 			return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
 		}
 	}
@@ -94,7 +94,7 @@ func recordLeftOut(ctx context.Context, target Target, frameworkID string, remai
 // completeImport tells the cluster that all drivers have arrived, so that it subscribes to Mesos. It reports whether the
 // cluster has confirmed that.
 func completeImport(ctx context.Context, target Target, frameworkID string) (bool, error) {
-	reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, Complete: true})
+	reply, err := target.Import(ctx, importapi.Request{FrameworkID: frameworkID, Complete: true})
 	if err != nil {
 		return false, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
 	}

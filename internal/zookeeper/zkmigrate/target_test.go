@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/importapi"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
@@ -27,8 +28,8 @@ type scripted struct {
 	memory
 	framework api.Framework
 	drivers   []api.Summary
-	record    api.ImportRecord
-	onImport  func(api.ImportRequest) (*api.ImportResponse, error)
+	record    importapi.Record
+	onImport  func(importapi.Request) (*importapi.Response, error)
 	retireErr error
 	retired   []bool // force, for each call of Retire
 	listErr   error
@@ -37,7 +38,7 @@ type scripted struct {
 func (s *scripted) Cluster(context.Context) (*api.Cluster, error) {
 	return &api.Cluster{Framework: s.framework, Nodes: []api.ClusterNode{{ID: "n1"}, {ID: "n2"}}}, nil
 }
-func (s *scripted) ImportRecord(context.Context) (*api.ImportRecord, error) { return &s.record, nil }
+func (s *scripted) ImportRecord(context.Context) (*importapi.Record, error) { return &s.record, nil }
 func (s *scripted) Drivers(context.Context, client.ListOptions) iter.Seq2[api.Summary, error] {
 	return func(yield func(api.Summary, error) bool) {
 		for _, d := range s.drivers {
@@ -47,7 +48,7 @@ func (s *scripted) Drivers(context.Context, client.ListOptions) iter.Seq2[api.Su
 		}
 	}
 }
-func (s *scripted) Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
+func (s *scripted) Import(ctx context.Context, r importapi.Request) (*importapi.Response, error) {
 	if s.onImport != nil {
 		return s.onImport(r)
 	}
@@ -80,18 +81,18 @@ func (s *scripted) Retire(_ context.Context, force bool) (*api.Cluster, error) {
 }
 
 // outcomes returns an onImport that responds to each driver with this outcome and reason.
-func outcomes(outcome, reason string) func(api.ImportRequest) (*api.ImportResponse, error) {
-	return func(r api.ImportRequest) (*api.ImportResponse, error) {
-		out := new(api.ImportResponse)
+func outcomes(outcome, reason string) func(importapi.Request) (*importapi.Response, error) {
+	return func(r importapi.Request) (*importapi.Response, error) {
+		out := new(importapi.Response)
 		for _, d := range r.Drivers {
-			out.Drivers = append(out.Drivers, api.ImportOutcome{ID: d.ID, Outcome: outcome, Reason: reason})
+			out.Drivers = append(out.Drivers, importapi.DriverOutcome{ID: d.ID, Outcome: outcome, Reason: reason})
 		}
 		return out, nil
 	}
 }
 
 func onePlan() *Plan {
-	drivers := []api.ImportDriver{{ID: "d", State: "QUEUED", SubmittedMs: 1}}
+	drivers := []importapi.Driver{{ID: "d", State: "QUEUED", SubmittedMs: 1}}
 	return &Plan{FrameworkID: "fw", Drivers: drivers, paths: map[string][]string{"d": {"/d"}}}
 }
 
@@ -103,15 +104,15 @@ func TestEachOutcomeOfAnImportIsReportedInItsList(t *testing.T) {
 		want    string
 		err     error
 	}{
-		"imported":              {Report{Complete: true}, api.ImportImported, false, "why\n\nThe cluster has taken over.", nil},
-		"imported so far":       {Report{}, api.ImportImported, false, "\ntaken over: 1\n  QUEUED    d", nil},
-		"known":                 {Report{}, api.ImportKnown, false, "\nalready there: 1\n", nil},
-		"a preview":             {Report{DryRun: true}, api.ImportImported, true, "\nwould be taken over: 1\n", nil},
-		"the trial":             {Report{}, api.ImportImported, true, "ZooKeeper\n\nThe cluster has not taken over.", nil},
-		"refused in the trial":  {Report{}, api.ImportRefused, true, "\ncannot be taken over: 1\n  d  why\n", nil},
-		"refused in the import": {Report{}, api.ImportRefused, false, "\nrefused: 1\n", ErrInUse},
-		"repeated and known":    {Report{Already: true}, api.ImportKnown, true, "\nalready there: 1\n", nil},
-		"repeated and gone":     {Report{Already: true}, api.ImportRefused, true, "ended and forgotten, or left out: 1\n", nil},
+		"imported":              {Report{Complete: true}, importapi.Imported, false, "why\n\nThe cluster has taken over.", nil},
+		"imported so far":       {Report{}, importapi.Imported, false, "\ntaken over: 1\n  QUEUED    d", nil},
+		"known":                 {Report{}, importapi.Known, false, "\nalready there: 1\n", nil},
+		"a preview":             {Report{DryRun: true}, importapi.Imported, true, "\nwould be taken over: 1\n", nil},
+		"the trial":             {Report{}, importapi.Imported, true, "ZooKeeper\n\nThe cluster has not taken over.", nil},
+		"refused in the trial":  {Report{}, importapi.Refused, true, "\ncannot be taken over: 1\n  d  why\n", nil},
+		"refused in the import": {Report{}, importapi.Refused, false, "\nrefused: 1\n", ErrInUse},
+		"repeated and known":    {Report{Already: true}, importapi.Known, true, "\nalready there: 1\n", nil},
+		"repeated and gone":     {Report{Already: true}, importapi.Refused, true, "ended and forgotten, or left out: 1\n", nil},
 	} {
 		target := &scripted{onImport: outcomes(c.outcome, "why")}
 		sent, err := sendDrivers(t.Context(), target, onePlan(), c.dryRun, func(string, int, int) {})
@@ -127,7 +128,7 @@ func TestEachOutcomeOfAnImportIsReportedInItsList(t *testing.T) {
 }
 
 func TestAnImportWithoutAResultForEachDriverFails(t *testing.T) {
-	target := &scripted{onImport: func(api.ImportRequest) (*api.ImportResponse, error) { return new(api.ImportResponse), nil }}
+	target := &scripted{onImport: func(importapi.Request) (*importapi.Response, error) { return new(importapi.Response), nil }}
 	_, err := sendDrivers(t.Context(), target, onePlan(), false, nil)
 	assert.ErrorContains(t, err, "results for 0 of 1 drivers")
 }
@@ -143,7 +144,7 @@ func TestNoDriverIsLeftOutWithoutAFile(t *testing.T) {
 func TestTheQuarantineFileKeepsADriverThatIsGoneFromZooKeeper(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "left.json")
 	gone, changed := Quarantined{ID: "gone", Data: []byte("a")}, Quarantined{ID: "d", Data: []byte("b")}
-	target := &scripted{record: api.ImportRecord{Entries: []api.ImportEntry{{ID: "gone", LeftOut: true, Digest: digest(nil, gone.Data)}}}}
+	target := &scripted{record: importapi.Record{Entries: []importapi.Entry{{ID: "gone", LeftOut: true, Digest: digest(nil, gone.Data)}}}}
 	c := assert.Must(compare(t.Context(), target, onePlan()))
 	assert.Must(saveQuarantine(file, c, nil))
 	_, err := os.Stat(file)
@@ -160,16 +161,16 @@ func TestAClusterWithAnotherFrameworkIsRefused(t *testing.T) {
 }
 
 func TestWithoutDigestsAChangeIsFoundByStateAndAttempt(t *testing.T) {
-	retrying := &api.ImportDriver{State: "RETRYING"}
+	retrying := &importapi.Driver{State: "RETRYING"}
 	for name, c := range map[string]struct {
-		stored   *api.ImportDriver
-		recorded *api.ImportEntry
+		stored   *importapi.Driver
+		recorded *importapi.Entry
 		state    string
 		want     bool
 	}{
-		"as recorded":             {retrying, &api.ImportEntry{State: "RETRYING"}, "", false},
-		"another attempt":         {retrying, &api.ImportEntry{State: "RETRYING", Attempt: 1}, "", true},
-		"recorded but unreadable": {nil, &api.ImportEntry{State: "RETRYING"}, "", true},
+		"as recorded":             {retrying, &importapi.Entry{State: "RETRYING"}, "", false},
+		"another attempt":         {retrying, &importapi.Entry{State: "RETRYING", Attempt: 1}, "", true},
+		"recorded but unreadable": {nil, &importapi.Entry{State: "RETRYING"}, "", true},
 		"known but unreadable":    {nil, nil, "RUNNING", true},
 		"failed only there":       {retrying, nil, "RUNNING", true},
 		"finished here":           {retrying, nil, "FINISHED", true},
@@ -177,7 +178,7 @@ func TestWithoutDigestsAChangeIsFoundByStateAndAttempt(t *testing.T) {
 	} {
 		cmp := &comparison{known: map[string]api.Summary{"d": {State: c.state, AttemptCount: 1}}}
 		if c.recorded != nil {
-			cmp.recorded = map[string]api.ImportEntry{"d": *c.recorded}
+			cmp.recorded = map[string]importapi.Entry{"d": *c.recorded}
 		}
 		_, changed := cmp.classify("d", &storedDriver{driver: c.stored})
 		assert.Equal(t, name, changed, c.want)
@@ -195,12 +196,12 @@ func TestWithoutARecordOnlyANewerValidDriverCountsAsAdded(t *testing.T) {
 		"newer": {valid, "", true, 2, added}, "older": {valid, "", true, 1, uncertain}, "in a queue": {valid, "etl", true, 2, uncertain},
 		"perhaps forgotten": {valid, "", false, 2, uncertain}, "invalid": {"no jar", "", true, 2, leftOut},
 	} {
-		p, late := onePlan(), api.ImportDriver{ID: "late", SubmittedMs: c.submittedMs}
+		p, late := onePlan(), importapi.Driver{ID: "late", SubmittedMs: c.submittedMs}
 		late.Submission.SparkProperties = map[string]string{"spark.mesos.dispatcher.queue": c.queue}
 		p.Drivers = append(p.Drivers, late)
 		target := &scripted{
 			framework: api.Framework{ID: "fw", State: "SUBSCRIBED"}, drivers: []api.Summary{{ID: "d"}},
-			record: api.ImportRecord{RetainsAllDrivers: c.retainsAll}, onImport: outcomes(api.ImportRefused, c.reason),
+			record: importapi.Record{RetainsAllDrivers: c.retainsAll}, onImport: outcomes(importapi.Refused, c.reason),
 		}
 		assert.Equal(t, name, assert.Must(compare(t.Context(), target, p)).stored["late"].origin, c.want)
 	}
@@ -329,7 +330,7 @@ func TestARollbackWarnsOfWhatItCannotUndo(t *testing.T) {
 		"run elsewhere":  {api.Framework{ID: "fw", State: "NEW"}, api.Summary{ID: "x", State: "QUEUED"}, "x is gone from ZooKeeper"},
 		"added":          {api.Framework{ID: "fw", State: "DISCONNECTED"}, api.Summary{ID: "x", State: "FINISHED"}, "d was added in ZooKeeper"},
 	} {
-		target := &scripted{framework: c.framework, drivers: []api.Summary{c.driver}, record: api.ImportRecord{Supported: true, Whole: true}}
+		target := &scripted{framework: c.framework, drivers: []api.Summary{c.driver}, record: importapi.Record{Supported: true, Whole: true}}
 		r := assert.Must(compare(t.Context(), target, onePlan())).rollback()
 		assert.Contains(t, r.Warnings, c.want)
 		assert.Equal(t, name+": drivers to submit again", len(r.Unknown), 0)

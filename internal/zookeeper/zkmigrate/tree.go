@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -38,21 +38,22 @@ type Source struct {
 }
 
 // ParseSource parses a URL of the form zk://[user:password@]host[:port][,…][/chroot], and the directory below it, which
-// defaults to DefaultDir.
+// defaults to DefaultDir. Errors don't quote the URL, because it may contain a password.
 func ParseSource(url, dir string) (Source, error) {
 	dir = cmp.Or(dir, DefaultDir)
 	if !strings.HasPrefix(dir, "/") || path.Clean(dir) != dir || dir == "/" {
 		return Source{}, fmt.Errorf("the directory %q is not an absolute path of ZooKeeper, for example %s", dir, DefaultDir)
 	}
 	if !strings.HasPrefix(url, "zk://") {
-		return Source{}, fmt.Errorf("%q does not begin with zk://, as in zk://host1:2181,host2:2181", url)
+		return Source{}, errors.New("the URL does not begin with zk://, as in zk://host1:2181,host2:2181")
 	}
-	// With the directory appended, the URL has the format of a zk:// master.
-	m, err := mesosutil.ParseMaster(strings.TrimSuffix(url, "/") + dir)
+	// With a directory appended, the URL has the format of a zk:// master. DefaultDir stands in for dir, in which an @ would
+	// be taken for the end of a password.
+	m, err := mesosutil.ParseMaster(strings.TrimSuffix(url, "/") + DefaultDir)
 	if err != nil {
 		return Source{}, err
 	}
-	s := Source{Servers: m.Hosts, Dir: m.Path}
+	s := Source{Servers: m.Hosts, Dir: strings.TrimSuffix(m.Path, DefaultDir) + dir}
 	s.User, s.Password = m.Auth()
 	return s, nil
 }
@@ -82,9 +83,9 @@ func (t *Tree) Len() int { return len(t.Queued) + len(t.Launched) + len(t.Retryi
 // maxConcurrentReads is the number of concurrent requests to ZooKeeper.
 const maxConcurrentReads = 32
 
-// readTree fetches the whole tree. It fails with ErrNoTree, ctx.Err() or an error from zkconn.
+// readTree fetches the whole tree. It fails with ErrNoTree, ctx.Err() or an error from package zookeeper.
 func readTree(ctx context.Context, s Source, progress func(done, total int)) (*Tree, error) {
-	return zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) {
+	return zookeeper.Read(ctx, s.config(), func(conn *zookeeper.Conn) (*Tree, error) {
 		t, err := listTree(conn, s)
 		if err != nil {
 			return nil, err
@@ -104,7 +105,7 @@ func readTree(ctx context.Context, s Source, progress func(done, total int)) (*T
 // the lists' versions proves nothing, because servers of older ZooKeeper releases can disagree on them, so the tree is
 // then read in full.
 func rereadTree(ctx context.Context, s Source, previous *Tree, progress func(done, total int)) (*Tree, error) {
-	listed, err := zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) { return listTree(conn, s) })
+	listed, err := zookeeper.Read(ctx, s.config(), func(conn *zookeeper.Conn) (*Tree, error) { return listTree(conn, s) })
 	if err != nil {
 		return nil, err
 	}
@@ -118,14 +119,14 @@ func rereadTree(ctx context.Context, s Source, previous *Tree, progress func(don
 	return previous, nil
 }
 
-func (s Source) config() zkconn.Config {
-	return zkconn.Config{Servers: s.Servers, User: s.User, Password: s.Password}
+func (s Source) config() zookeeper.Config {
+	return zookeeper.Config{Servers: s.Servers, User: s.User, Password: s.Password}
 }
 
 // listTree reads the framework ID and lists the drivers, whose nodes have only their paths.
-func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
+func listTree(conn *zookeeper.Conn, s Source) (*Tree, error) {
 	t := new(Tree)
-	if _, _, err := conn.Children(s.Dir); errors.Is(err, zkconn.ErrNoNode) {
+	if _, _, err := conn.Children(s.Dir); errors.Is(err, zookeeper.ErrNoNode) {
 		return nil, fmt.Errorf("%w: %s; is this the dispatcher's spark.deploy.zookeeper.dir?", ErrNoTree, s.Dir)
 	} else if err != nil {
 		return nil, err
@@ -148,9 +149,9 @@ func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
 
 // listDrivers returns the nodes in dir, sorted by name and without their data. version is the ID of the latest
 // transaction that added or deleted one. A missing dir is empty.
-func listDrivers(conn *zkconn.Conn, dir string) (nodes []Node, version int64, err error) {
+func listDrivers(conn *zookeeper.Conn, dir string) (nodes []Node, version int64, err error) {
 	names, stat, err := conn.Children(dir)
-	if errors.Is(err, zkconn.ErrNoNode) {
+	if errors.Is(err, zookeeper.ErrNoNode) {
 		return nil, 0, nil
 	}
 	if err != nil {
@@ -166,7 +167,7 @@ func listDrivers(conn *zkconn.Conn, dir string) (nodes []Node, version int64, er
 
 // reader fetches the drivers of a tree concurrently, and reports its progress.
 type reader struct {
-	conn     *zkconn.Conn
+	conn     *zookeeper.Conn
 	progress func(done, total int)
 	total    int
 	mu       sync.Mutex // guards done, and serializes the calls of progress
@@ -198,9 +199,9 @@ func (r *reader) reportProgress() {
 }
 
 // readNode reads one node. If it does not exist, the result has only its Path.
-func readNode(conn *zkconn.Conn, nodePath string) (Node, error) {
+func readNode(conn *zookeeper.Conn, nodePath string) (Node, error) {
 	data, stat, err := conn.Get(nodePath)
-	if errors.Is(err, zkconn.ErrNoNode) {
+	if errors.Is(err, zookeeper.ErrNoNode) {
 		return Node{Path: nodePath}, nil
 	}
 	if err != nil {

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 func TestEveryWriteOfADispatcherToARealZooKeeperIsNoticed(t *testing.T) {
-	server := zkfixture.Require(t)
+	server := fixture.RequireZooKeeper(t)
 	conn := dial(t, server)
 	defer conn.Close()
 	const driver = "/driver-20261122141146-0003"

@@ -17,9 +17,9 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/encoding"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -58,13 +58,13 @@ func New(o Options) (*HTTP, error) {
 		return nil, fmt.Errorf("codec %q is neither %q nor %q", o.Codec, mesosutil.CodecProtobuf, mesosutil.CodecJSON)
 	}
 	transport := &http.Transport{
-		DialContext:         dial.ContextFunc(o.Dialer, net.Dialer{Timeout: o.Timeout, KeepAlive: 15 * time.Second}),
+		DialContext:         netutil.DialFunc(o.Dialer, net.Dialer{Timeout: o.Timeout, KeepAlive: 15 * time.Second}),
 		TLSHandshakeTimeout: o.Timeout,
 		MaxIdleConnsPerHost: 16, // lets concurrent calls reuse connections
 		IdleConnTimeout:     90 * time.Second,
 		DisableCompression:  true, // gzip would delay events in its buffer
 	}
-	transport.TLSClientConfig = mesostls.Compatible(o.TLS)
+	transport.TLSClientConfig = certs.ForMesos(o.TLS)
 	return &HTTP{
 		Codec: codec, credentials: o.Credentials,
 		Client: &http.Client{

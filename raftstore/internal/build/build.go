@@ -44,7 +44,7 @@ type Standing struct {
 	Applied     uint64   // Builds describes the state at this index or a later one
 	Progress    uint64   // changes while the node's applier moves
 	LastRecord  uint64   // the highest index for which the node has recorded outcomes
-	// HasAllRecords means that the node has last stopped cleanly, so no power failure has cost it any.
+	// HasAllRecords means that the node has last stopped cleanly, so no power failure has cost it any record.
 	HasAllRecords bool
 	DifferedAt    uint64 // the latest entry with another checksum than that of the node's state
 	Consents      bool   // an operator has accepted the node's new logic

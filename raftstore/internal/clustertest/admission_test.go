@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -465,7 +465,7 @@ func TestStrayNodesDoNotStopASoleFounderThatHasWork(t *testing.T) {
 }
 
 func TestOnlyAnAuthenticatedNodeKeepsAnotherFromServing(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	InVirtualTime(t, func(t *testing.T) {
 		c := VirtualCluster(t, storetest.Options{})
 		s := &site{Cluster: c, t: t, n1: c.Nodes[0], n2: c.Nodes[1], n3: c.Nodes[2]}

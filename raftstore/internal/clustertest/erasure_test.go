@@ -21,12 +21,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// echo counts its commands, and keeps nothing else. It has no log time unless a command has a key.
+// echo counts the commands that it accepts, and keeps nothing else. It has no log time unless a command has a key.
 func echo(count *int, text string) (string, error) {
-	*count++
 	if text[0] == '!' {
 		return "", errors.New(text)
 	}
+	*count++
 	return text, nil
 }
 

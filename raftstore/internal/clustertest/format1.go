@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"reflect"
 	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -35,7 +34,7 @@ func (m format1Machine) Stamp(data []byte, _ uint32) []byte {
 // OpenFormat1 is like raftstore.Replicate.
 func OpenFormat1[S, C, R any](ctx context.Context, cfg raftstore.Config, apply func(*S, C) (R, error)) (_ *Format1[S, C, R], err error) {
 	m := raftstore.MachineFor(cfg, apply)
-	n := &Format1[S, C, R]{session: rand.Text(), machine: reflect.ValueOf(m).Elem().FieldByName("Machine").Interface().(*typed.Machine)}
+	n := &Format1[S, C, R]{session: rand.Text(), machine: typed.Of(m)}
 	n.Store, err = raftstore.Open(ctx, cfg, format1Machine{m, n.machine})
 	return n, err
 }

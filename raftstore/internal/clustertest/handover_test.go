@@ -14,7 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -79,7 +79,7 @@ func TestATransferHasAnUnknownOutcomeUnlessTheCallerSeesItsResult(t *testing.T) 
 
 // Firewalls often stop only one direction. The leader then still sends heartbeats, so nobody stands for election.
 func TestTheLeaderIsANodeThatTheOthersReach(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, c := range map[string]struct {
 		shut func(n *storetest.Network, leader, a, b string)
 		next string // "" if both may lead

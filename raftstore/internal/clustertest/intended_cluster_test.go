@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -102,7 +102,7 @@ func twoNamespaces(t *testing.T) (production, staging *namespace) {
 var threeIDs = []string{"n1", "n2", "n3"}
 
 func TestAnEmptyNodeStaysOutOfAClusterThatHasItsAddress(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, ids := range [][]string{threeIDs, {"n4", "n5", "n3", "n1", "n2"}, {"n4", "n5", "n3"}} {
 		t.Run(strings.Join(ids, " "), func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestANodeWithPeersCanBeAdded(t *testing.T) {
 }
 
 func TestListedNodesThatAllLoseTheirDisksFoundNothingBesideLaterMembers(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, order := range [][]string{threeIDs, {"n2", "n3", "n1"}} {
 		t.Run(strings.Join(order, " "), func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) {

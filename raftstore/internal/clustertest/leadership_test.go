@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -251,7 +251,7 @@ func TestALeaderKeepsItsTermWhileItWrites(t *testing.T) {
 
 // What fails again and again is logged once per cause.
 func TestADeadMemberAndRefusedConnectionsAreLoggedOnce(t *testing.T) {
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	c := NewCluster(t, storetest.Options{TCP: true, Tune: func(cfg *raftstore.Config) {
 		if cfg.NodeID == "n1" {
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -410,7 +410,7 @@ func TestAClosedStoreReturnsErrClosed(t *testing.T) {
 // A follower has missed far more than fits into one message. If the leader has
 // compacted its log, the follower gets a snapshot and the rest.
 func TestAFollowerFarBehindCatchesUp(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	const missed = 24 // entries of 1 MiB
 	t.Parallel()
 	for name, keep := range map[string]uint64{"log": 1 << 20, "snapshot": missed / 3} {

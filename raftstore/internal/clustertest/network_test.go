@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -98,7 +98,7 @@ func TestCertificatesAreReloaded(t *testing.T) {
 // An operator first installs a certificate without its key, then those of another node, and then the right ones.
 func TestNewCertificatesAreLogged(t *testing.T) {
 	ca, dir := storetest.NewAuthority(t), t.TempDir()
-	var said logbuffer.Buffer
+	var said testutil.LogBuffer
 	c := NewCluster(t, storetest.Options{Nodes: 1, TCP: true, Tune: func(cfg *raftstore.Config) {
 		cfg.TLS, cfg.Logger = ca.Issue(dir, cfg.NodeID), slog.New(slog.NewTextHandler(&said, nil))
 	}})
@@ -139,7 +139,7 @@ func TestACertificateIsNewWhateverTheTimeOfItsFile(t *testing.T) {
 		}
 		return cfg
 	}
-	var said logbuffer.Buffer
+	var said testutil.LogBuffer
 	c := NewCluster(t, storetest.Options{Nodes: 1, TCP: true, Tune: func(cfg *raftstore.Config) {
 		cfg.TLS, cfg.Logger = install(cfg.NodeID), slog.New(slog.NewTextHandler(&said, nil))
 	}})

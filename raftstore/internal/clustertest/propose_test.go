@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -58,7 +58,7 @@ func (c narrowConn) Write(p []byte) (written int, err error) {
 
 // A message may take longer than any timeout, as long as it moves on.
 func TestALargeCommandIsCommittedOverASlowNetwork(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	InVirtualTime(t, func(t *testing.T) {
 		c := VirtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			cfg.MaxCommandBytes, cfg.Transport = 8<<20, narrow{cfg.Transport}

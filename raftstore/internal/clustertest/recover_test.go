@@ -22,7 +22,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -215,7 +215,7 @@ func (l *markedList) Recover(time.Time) error {
 }
 
 func TestAnInterruptedRecoveryCanBeRepeated(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		for _, nodes := range []int{1, 2} {
 			t.Run(fmt.Sprint(kind, "/", nodes), func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -106,7 +106,7 @@ func TestReleasedPurgedClusterCanBePurgedAgain(t *testing.T) {
 }
 
 func TestReleasedProgramsSurviveOutages(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	recorded := func(t *testing.T, o released.Outage, dir string) string { return recordedText(t, dir, o.StateFile()) }
 	for _, folder := range kioskFolders {
 		surviveOutages(t, folder, kioskConfig, kioskKinds.Apply, sell.Command(kioskSale{Item: "new", Cents: 1}), recorded)

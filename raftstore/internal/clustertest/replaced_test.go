@@ -10,9 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -205,7 +206,7 @@ func TestAReplacedNodeStaysStoppedUntilItIsRevived(t *testing.T) {
 }
 
 func TestAMistakenRecoveryStopsNoOtherNode(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, slip := range map[string]func(*site){
 		"of the leader": func(s *site) {
 			s.n2.Lead()
@@ -507,10 +508,12 @@ type drilledList struct {
 	started bool
 }
 
-func (l *drilledList) StartDrill() { l.started = true }
+func (l *drilledList) Traits() statemachine.Traits {
+	return statemachine.Traits{StartDrill: func() { l.started = true }}
+}
 
 func TestADrillOnCopiesDoesNotStopTheOriginal(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	const realFirst, oneForgotten = "after a real recovery of the copies", "with a real recovery of one copy"
 	for _, name := range []string{"as intended", realFirst, oneForgotten} {
 		t.Run(name, func(t *testing.T) {

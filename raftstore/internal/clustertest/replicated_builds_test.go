@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -360,7 +360,7 @@ func TestAWinnerThatIsKnownToDifferHandsOverBeforeItActs(t *testing.T) {
 }
 
 func TestNodesThatFailDuringASwitchKeepHistory(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, ending := range []string{"stop", "crash"} {
 		for writes := range int32(4) {
 			t.Run(fmt.Sprint(ending, " after ", writes, " writes"), func(t *testing.T) {

@@ -12,8 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -61,7 +60,7 @@ func TestALeaderThatHasMissedAFindingStillEndsIt(t *testing.T) {
 }
 
 func TestAFindingOutlastsRestartsOfAllNodesUntilARepair(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	InVirtualTime(t, func(t *testing.T) {
 		meters := Meters{}
 		c := newStores(t, storetest.Options{Tune: meters.Attach})
@@ -218,7 +217,7 @@ func (c *slowResultsConn) release() {
 func TestASwitchDuringAComparisonOfResultsRaisesNoAlarm(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		var held atomic.Int32
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			if cfg.NodeID == "n1" {
 				cfg.Transport = slowResults{cfg.Transport, "n3", &held}

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -442,20 +442,22 @@ func TestAKindWaitsForAnOldMemberThatIsCutOff(t *testing.T) {
 
 // versionEcho is an embedded machine that returns the command set of each entry.
 type versionEcho struct {
-	embedded.Machine
+	statemachine.Embedded
 	version uint32
-	host    embedded.Host
+	host    statemachine.Host
 }
 
 func (m *versionEcho) Version() uint32 { return m.version }
 
-func (m *versionEcho) Attach(h embedded.Host) { m.host = h }
+func (m *versionEcho) OldestVersion() uint32 { return 0 }
+
+func (m *versionEcho) Attach(h statemachine.Host) { m.host = h }
 
 func (m *versionEcho) Snapshot() []byte { return []byte{1} }
 
 func (m *versionEcho) Restore([]byte) error { return nil }
 
-func (m *versionEcho) Apply(e embedded.Entry, _ func(any) error) ([]byte, error) {
+func (m *versionEcho) Apply(e statemachine.Entry, _ func(any) error) ([]byte, error) {
 	return []byte{byte(e.Version)}, nil
 }
 
@@ -464,7 +466,7 @@ func TestAnEmbeddedMachineIsUpgradedApartFromTheProgram(t *testing.T) {
 	version := uint32(8)
 	open := func(ctx context.Context, cfg raftstore.Config) (p storetest.Process[*versionEcho], err error) {
 		p.Inside = &versionEcho{version: version}
-		cfg.Embedded = p.Inside
+		statemachine.Embed(&cfg, p.Inside)
 		r, err := raftstore.Replicate(ctx, cfg, func(*int, int) (int, error) { return 0, nil })
 		if err == nil {
 			p.Store = r.Store
@@ -507,7 +509,7 @@ func TestAnEmbeddedMachineIsUpgradedApartFromTheProgram(t *testing.T) {
 // halfway is an embedded machine that fails in the middle of its entries.
 type halfway struct{ versionEcho }
 
-func (*halfway) Apply(_ embedded.Entry, execute func(any) error) ([]byte, error) {
+func (*halfway) Apply(_ statemachine.Entry, execute func(any) error) ([]byte, error) {
 	time.Sleep(100 * time.Millisecond)
 	return nil, errors.Join(execute(new(int64(1))), errors.ErrUnsupported)
 }
@@ -515,7 +517,10 @@ func (*halfway) Apply(_ embedded.Entry, execute func(any) error) ([]byte, error)
 func TestANodeThatStopsInAnEntryDoesNotDenyLaterCommands(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		m := &halfway{versionEcho{version: 1}}
-		c, _ := Unchecked(t, AddV1, 1, func(cfg *raftstore.Config) { cfg.Embedded, cfg.Profile = m, raftstore.LAN })
+		c, _ := Unchecked(t, AddV1, 1, func(cfg *raftstore.Config) {
+			cfg.Profile = raftstore.LAN
+			statemachine.Embed(cfg, m)
+		})
 		n := c.Leader().Inside()
 		time.Sleep(time.Second)
 		before := n.Status().LastIndex

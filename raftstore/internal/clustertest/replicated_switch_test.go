@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -191,7 +191,7 @@ func TestALeaderFinishesItsSwitchBeforeItStops(t *testing.T) {
 }
 
 func TestNoForeignSnapshotIsTakenOnceASwitchHasBegun(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	InVirtualTime(t, func(t *testing.T) {
 		c := newMeters(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			if cfg.NodeID == "n3" {

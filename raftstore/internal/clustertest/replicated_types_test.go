@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/protovalue"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -50,7 +50,7 @@ func (m *monitor) check(fails bool) (int, error) {
 
 func TestASnapshotThatWouldLoseDataNeverReplacesTheLog(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		c := storetest.Replicate(t, (*monitor).check, LAN(storetest.Options{Tune: func(cfg *raftstore.Config) {
 			cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 1, 20*time.Millisecond, 1
 			cfg.Logger, cfg.Hooks.AfterApply = slog.New(slog.NewTextHandler(&log, nil)), nil
@@ -84,10 +84,10 @@ func TestASnapshotThatWouldLoseDataNeverReplacesTheLog(t *testing.T) {
 // reporting is a test that expects to fail.
 type reporting struct {
 	*testing.T
-	logbuffer.Buffer
+	testutil.LogBuffer
 }
 
-func (r *reporting) Error(args ...any) { fmt.Fprintln(&r.Buffer, args...) }
+func (r *reporting) Error(args ...any) { fmt.Fprintln(&r.LogBuffer, args...) }
 
 func TestATestLearnsOfALossAtTheCommandThatCausesIt(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestOwnMethodsAndEmptyMapsSurviveACrash(t *testing.T) {
 		Seen     map[int]bool `json:",omitempty"`
 		Commands int
 	}
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	c := storetest.Replicate(t, func(s *state, r retried) (retried, error) {
 		if s.Commands++; s.Commands == 1 {
 			s.Seen = map[int]bool{}
@@ -197,7 +197,7 @@ func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {
 				return "\xff", nil
 			}
 			return s.Executed, nil
-		}, LAN(storetest.Options{}))
+		}, LAN(storetest.Options{ErrorsWithChanges: []error{io.EOF}}))
 		leader := c.Leader()
 		n := c.Others(leader)[0].Inside()
 
@@ -379,7 +379,7 @@ func TestAMapWithStructKeysGetsAWarning(t *testing.T) {
 		Cache  map[point]int `json:"-"`
 	}
 	InVirtualTime(t, func(t *testing.T) {
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		storetest.Replicate(t, func(*state, int) (int, error) { return 0, nil }, storetest.Options{
 			Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) },
 		})
@@ -755,7 +755,7 @@ func TestReleasedDataOfReplicateOpens(t *testing.T) {
 		Name string
 		N    int
 	}
-	var log logbuffer.Buffer
+	var log testutil.LogBuffer
 	for _, n := range openReleased(t, &log, func(c *counters, a add) (int, error) {
 		if c.Sums[a.Name]+a.N < 0 {
 			return 0, errors.New("negative")

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -135,7 +135,7 @@ func watchIdly(t *testing.T, n *TallyMember, after uint64) <-chan watchEnd {
 }
 
 func TestAWatcherLearnsThatItsNodeHasLostTheLeader(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for _, fault := range []string{"follower", "leader", "full disk"} {
 		t.Run(fault, func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) {

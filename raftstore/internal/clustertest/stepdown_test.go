@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -145,7 +145,7 @@ func proposeOnce(n *Node, command string) error {
 }
 
 func TestALeaderThatLargeCommandsCannotReachHandsOver(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	withPoorLinks(t, 3, func(t *testing.T, c *Cluster, links *poorLinks) {
 		links.dropsLarge.Store(c.Nodes[0].Addr, true)
 		WantServed(t, c.Nodes[1], largeCommand, promisedLimit)
@@ -189,7 +189,7 @@ func TestALeaderWhoseLinksResetLargeCommandsHandsOver(t *testing.T) {
 }
 
 func TestAFollowerThatLosesLargePacketsDeposesNoLeader(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, through := range map[string]int{"the leader's command": 0, "its own command": 2} {
 		t.Run(name, func(t *testing.T) {
 			withPoorLinks(t, 3, func(t *testing.T, c *Cluster, links *poorLinks) {
@@ -247,7 +247,7 @@ func TestALeaderHandsOverToAMajorityOfWhichItHasNoReport(t *testing.T) {
 
 // The three nodes that are left need each other, so no follower could be elected without the leader.
 func TestALeaderHandsOverToTheOnlyNodeThatReachesAMajority(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, tc := range map[string]struct {
 		through int           // the node that gets the large command
 		sync    time.Duration // of the only node that could lead
@@ -277,7 +277,7 @@ func TestALeaderHandsOverToTheOnlyNodeThatReachesAMajority(t *testing.T) {
 }
 
 func TestALeaderStaysIfTheOnlyNodeThatReachesAMajorityCouldDoNoBetter(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, fault := range map[string]func(*Cluster, *poorLinks) (command string){
 		"it is still receiving the command": func(_ *Cluster, links *poorLinks) string {
 			links.perKiB.Store(int64(30 * time.Millisecond))
@@ -380,7 +380,7 @@ func TestTwoSickLeadersInARowGiveWayInTime(t *testing.T) {
 }
 
 func TestALeaderThatCannotReplicateStaysIfTheOthersFormNoMajority(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	for name, fault := range map[string]func(*Cluster){
 		"one is down":      func(c *Cluster) { c.Nodes[2].Crash() },
 		"they are cut off": func(c *Cluster) { c.Network.Cut(c.Nodes[1].Addr, c.Nodes[2].Addr) },
@@ -422,7 +422,7 @@ func TestALeaderStaysWhileALargeCommandIsMoving(t *testing.T) {
 }
 
 func TestAttemptsToGiveWayBackOffIfAllNodesShareTheFault(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	withPoorLinks(t, 3, func(t *testing.T, c *Cluster, links *poorLinks) {
 		term := c.Nodes[0].Store().Status().Term
 		var clients sync.WaitGroup
@@ -472,7 +472,7 @@ func TestALeaderNoticesItsSlowDiskInLargeWritesToo(t *testing.T) {
 }
 
 func TestHandoversBackOffIfLeadingMakesEachDiskSlow(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	withPoorLinks(t, 3, func(t *testing.T, c *Cluster, _ *poorLinks) {
 		electionsWithin := func(d time.Duration) uint64 {
 			term := c.Nodes[0].Store().Status().Term

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -158,7 +158,7 @@ func TestStalledDiskGivesLeadershipAway(t *testing.T) {
 }
 
 func TestSameWaitsForANodeWhoseDiskHasFailed(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	InVirtualTime(t, func(t *testing.T) {
 		c := VirtualCluster(t, storetest.Options{})
 		c.Applied()

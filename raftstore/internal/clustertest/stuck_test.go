@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -140,13 +140,13 @@ func (c *delayedCluster) open(ctx context.Context, cfg raftstore.Config) (storet
 		for ctx.Err() == nil {
 			m.wait(inTask)
 			c.steps.Store(cfg.NodeID, time.Now())
-			resume := progress.Await(ctx)
+			resume := syncutil.Await(ctx)
 			time.Sleep(100 * time.Millisecond)
 			resume()
 		}
 		return nil
 	}
-	go s.RunWhileLeader(context.Background(), func(ctx context.Context, _ uint64) error { return progress.Run(ctx, "the work", work) })
+	go s.RunWhileLeader(context.Background(), func(ctx context.Context, _ uint64) error { return syncutil.RunWatched(ctx, "the work", work) })
 	return storetest.Process[delayedList]{Inside: m, Store: s}, nil
 }
 
@@ -304,7 +304,7 @@ func TestANodeThatHasJustSteppedDownLetsTheOthersWin(t *testing.T) {
 }
 
 func TestACommandThatIsSlowOnEveryNodeMovesNoLeadership(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ leader, followers time.Duration }{
 		"equally":                         {30 * time.Second, 30 * time.Second},
@@ -403,7 +403,7 @@ func TestATaskThatIsSlowOnEveryNodeMovesLeadershipEverMoreRarely(t *testing.T) {
 }
 
 func TestThePauseGrowsToTenMinutes(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
 		c.set(inTask, 13*time.Second, c.Nodes...)
 		time.Sleep(30 * time.Minute)
@@ -482,6 +482,16 @@ func TestAStuckLeaderGivesWayToNodesThatCannotTakeSnapshots(t *testing.T) {
 		assert.Contains(t, memberOf(c.Nodes[0], "n2").Problem, "cannot take a snapshot")
 		c.set(inApply, forever, c.Nodes[0])
 		c.wantServed(c.Nodes[1], 6*time.Second)
+	})
+}
+
+func TestNodesThatCannotTakeSnapshotsMakeAMajorityForARemoval(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.snapshotsFail.Store(true)
+		c.snapshot(c.Nodes[1])
+		time.Sleep(2 * time.Second)
+		assert.Contains(t, memberOf(c.Nodes[0], "n2").Problem, "cannot take a snapshot")
+		assert.ErrorIs(t, "removing n3", c.Nodes[0].Store().Remove(c.Ctx(), "n3"), nil)
 	})
 }
 
@@ -687,7 +697,7 @@ func TestAnOverloadThatFollowsTheLeaderMovesNoLeadership(t *testing.T) {
 }
 
 func TestSnapshotsOfOverAMinuteMoveLeadershipTwiceAtMost(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
 		const took = 70 * time.Second
 		c.set(inSnapshot, took, c.Nodes...)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -102,9 +102,9 @@ func WantOrder(t *testing.T, n *tallyNode, want ...string) {
 // the library itself reacts. All nodes log to the returned buffer.
 func Unchecked[S, C, R any](
 	t *testing.T, apply func(*S, C) (R, error), nodes int, tune func(*raftstore.Config),
-) (*storetest.Cluster[*raftstore.Replicated[S, C, R]], *logbuffer.Buffer) {
+) (*storetest.Cluster[*raftstore.Replicated[S, C, R]], *testutil.LogBuffer) {
 	t.Helper()
-	log := &logbuffer.Buffer{}
+	log := &testutil.LogBuffer{}
 	return storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (p storetest.Process[*raftstore.Replicated[S, C, R]], err error) {
 		cfg.Hooks, cfg.Logger = raftstore.Hooks{}, slog.New(slog.NewTextHandler(log, nil))
 		if p.Inside, err = raftstore.Replicate(ctx, cfg, apply); err == nil {

@@ -15,8 +15,9 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -25,15 +26,16 @@ import (
 // dispatcherList is a list that raftstore treats like the dispatcher's machine. A command ends with its command set.
 type dispatcherList struct{ *List }
 
-var _ commandset.Dispatcher = dispatcherList{}
+var _ statemachine.Describer = dispatcherList{}
 
 func newDispatcherList() dispatcherList { return dispatcherList{&List{}} }
 
 func (dispatcherList) Stamp(data []byte, version uint32) []byte { return append(data, byte(version)) }
 
-func (dispatcherList) NewestCommandSet() uint32 { return 9 }
-
-func (dispatcherList) CommandSetOf(command []byte) uint32 { return uint32(command[len(command)-1]) }
+func (dispatcherList) Traits() statemachine.Traits {
+	versionOf := func(command []byte) uint32 { return uint32(command[len(command)-1]) }
+	return statemachine.Traits{NewestVersion: 9, PausesSince: commandset.ClusterPauseSince, VersionOf: versionOf}
+}
 
 // nodeInfo returns the content of node.json.
 func nodeInfo(t *testing.T, dir string) (info storage.NodeInfo) {
@@ -170,7 +172,7 @@ func TestANodeOfAnOlderReleaseCannotJoin(t *testing.T) {
 
 func TestAnEmptyMemberOfAnOlderReleaseIsLoggedOnce(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
-		var log logbuffer.Buffer
+		var log testutil.LogBuffer
 		var version atomic.Uint32
 		version.Store(2)
 		c := VirtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -99,7 +99,7 @@ func TestOnlyTheNodeThatDiffersSavesNoBackups(t *testing.T) {
 		corrupt(c.Nodes[0])
 		wantVerified(t, c, c.Nodes[1], "differs, ok, ok")
 		ready := func(n *Node) error {
-			return backup.Replica{Store: n.Store(), Encrypts: func(string) (yes, known bool) { return false, true }}.Ready(c.Ctx())
+			return nodeadmin.Replica{Store: n.Store(), Encrypts: func(string) (yes, known bool) { return false, true }}.Ready(c.Ctx())
 		}
 		assert.ErrorContains(t, ready(c.Nodes[0]), "its state may be wrong")
 		assert.NoError(t, ready(c.Nodes[1]))

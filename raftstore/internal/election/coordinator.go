@@ -21,7 +21,7 @@ import (
 // It ends, and the node is back at stageFollowing, when a leader is known, raft stops being a candidate, or another
 // node campaigns first. turn.go decides when a node may go from bidding to saving.
 
-// stage is a node's part in an election, as it tells the others. The numbers are sent in wire.Reply.Stage, so they must
+// stage is a node's part in an election, as it tells the others. The numbers are sent in peerrpc.Reply.Stage, so they must
 // not change. The code also relies on their order: from stageSaving on, the node is campaigning.
 type stage int
 

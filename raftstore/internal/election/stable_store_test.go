@@ -7,14 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
 	log, attempts := slog.New(slog.DiscardHandler), 0
 	disk, err := storage.Open(storage.Config{
-		DataDir: t.TempDir(), NodeID: "n1", Keys: new(crypt.Keyring), LogStore: storage.WAL, Logger: log,
+		DataDir: t.TempDir(), NodeID: "n1", Keys: new(storage.Keyring), LogStore: storage.WAL, Logger: log,
 		BeforeWrite: func(*storage.OfflineStorage) error { return nil },
 		Hook: func(_ storage.WriteOp, write func() error) error {
 			if attempts++; attempts < 3 {
@@ -41,7 +40,7 @@ func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
 func TestRaftIsNeverToldThatAnUnsavedVoteIsSaved(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	disk, err := storage.Open(storage.Config{
-		DataDir: t.TempDir(), NodeID: "n1", Keys: new(crypt.Keyring), LogStore: storage.WAL, Logger: log,
+		DataDir: t.TempDir(), NodeID: "n1", Keys: new(storage.Keyring), LogStore: storage.WAL, Logger: log,
 		BeforeWrite: func(*storage.OfflineStorage) error { return nil },
 		Hook:        func(storage.WriteOp, func() error) error { return syscall.ENOSPC },
 	})

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A survey asks the other voters about their logs and their stages, with the Position call. The responses come from
@@ -74,7 +74,7 @@ func (c *Coordinator) survey(ctx context.Context) (reports []report) {
 // fetchReport makes the Position call to p, and records its latency.
 func (c *Coordinator) fetchReport(ctx context.Context, p raftnode.Peer) report {
 	asked := time.Now()
-	r, err := c.peers.Call(ctx, p, "Position", wire.Request{})
+	r, err := c.peers.Call(ctx, p, "Position", peerrpc.Request{})
 	if err == nil {
 		c.ObserveLatency(p.ID, r, time.Since(asked))
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // Raft assumes that an election is over long before the next node times out. On slow disks and links, that is not true
@@ -52,7 +52,7 @@ type failures struct {
 
 // ObserveLatency records the latency of the member id, from its response r to a Position call and the duration of
 // that call. It then adapts the election timeout.
-func (c *Coordinator) ObserveLatency(id string, r wire.Reply, took time.Duration) {
+func (c *Coordinator) ObserveLatency(id string, r peerrpc.Reply, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	sample := latency{syncTime: r.SyncTime, roundTrip: took, lastCall: took, observedAt: time.Now()}

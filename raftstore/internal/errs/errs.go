@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// Package raftstore exports these errors under the same names, and documents what each means for a caller. Other nodes
-// recognize some of them by their text, so the texts must not change.
+// Package raftstore exports these errors under the same names, and documents what each means for a caller. Nodes of
+// release 0.9.0 recognize some of them by their text, so the texts must not change.
 var (
 	ErrNoLeader       = errors.New("raftstore: no leader known; try again shortly")
 	ErrOutcomeUnknown = errors.New("raftstore: outcome unknown; the command may or may not be executed")
@@ -41,6 +41,19 @@ var (
 	ErrStateDiffers   = errors.New("raftstore: this node's state differs, so ask another node")
 )
 
+// ErrCallerRemoved is the ErrRemoved with which a member rejects a node that was removed. It has the same text.
+var ErrCallerRemoved = fmt.Errorf("%w", ErrRemoved)
+
+// PeerError has the text of another node's error, and wraps the local error that its code stands for.
+type PeerError struct {
+	Text  string
+	Cause error // may be nil
+}
+
+func (e *PeerError) Error() string { return e.Text }
+
+func (e *PeerError) Unwrap() error { return e.Cause }
+
 // ErrKeyForgotten means that an idempotency key is not known, and that its key mark cannot prove that the key is new;
 // see typed.KeyMark.
 var ErrKeyForgotten = errors.New("the cluster may have forgotten this idempotency key, so it cannot tell whether an earlier " +
@@ -49,6 +62,9 @@ var ErrKeyForgotten = errors.New("the cluster may have forgotten this idempotenc
 // ErrTooManyKeys means that a new idempotency key was refused; see typed.KeyBudget.
 var ErrTooManyKeys = errors.New("raftstore: not executed, because the cluster remembers as many idempotency keys as it may; " +
 	"try again once some have expired, or raise Config.MaxKeys")
+
+// ErrKindDisabled means that a command was refused; see typed/disable.go.
+var ErrKindDisabled = errors.New("raftstore: not executed, because an operator has switched this kind of command off; try again later")
 
 // ErrChecksum means that data does not match its checksum.
 var ErrChecksum = errors.New("wrong checksum")
@@ -93,8 +109,8 @@ func (e *KeyError) Error() string {
 	return fmt.Sprintf("raftstore: %s is encrypted with the key %s, which %s does not have", what, e.Key, e.File)
 }
 
-// CannotWritePrefix begins the problem that a node reports to the others while its disk fails. They search for this
-// text, so it must not change.
+// CannotWritePrefix begins the problem that a node reports to the others while its disk fails. Nodes of release 0.9.0
+// search for this text, so it must not change.
 const CannotWritePrefix = "it cannot write its log: "
 
 // ErrNotAccepted means that a command's context ended while the command was waiting to be proposed, so that it was not

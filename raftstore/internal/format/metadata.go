@@ -53,6 +53,11 @@ const (
 	DataFormat2 uint32 = 2
 )
 
+// DataFormat2Notice tells a machine that the cluster uses data format 2. It is not stored in the log. The applier passes it to Apply
+// for each metadata entry of such a cluster, so every replay switches at the same index. The recorded logs of programs' tests have it,
+// so it cannot change.
+const DataFormat2Notice = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},"format":2}`
+
 // EffectiveDataFormat returns the data format, which is at least 1. m may be nil.
 func (m *Metadata) EffectiveDataFormat() uint32 {
 	if m == nil {

@@ -24,8 +24,7 @@ import (
 //	checksum         CRC-32 of the metadata and the state; since format 2
 //
 // Format 1 is used by a cluster without metadata. Format 3 has the same layout as format 2. It marks a state in data
-// format 2. The state has no length, so a reader only recognizes the checksum
-// when the stream ends.
+// format 2. The state has no length, so a reader only recognizes the checksum when the stream ends.
 
 // SnapshotHeader is the part of a snapshot that precedes the state.
 //

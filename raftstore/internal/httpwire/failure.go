@@ -65,7 +65,7 @@ func ClassOf(err error) Class {
 	case is(errs.ErrKeyForgotten):
 		return KeyForgotten
 	case is(errs.ErrNoLeader, errs.ErrNotLeader, errs.ErrClosed, errs.ErrRemoved, errs.ErrNotAdmitted, errs.ErrTooOld),
-		is(errs.ErrStateDiffers, errs.ErrTooManyKeys, errs.ErrMemoryFull, context.DeadlineExceeded, context.Canceled):
+		is(errs.ErrStateDiffers, errs.ErrTooManyKeys, errs.ErrMemoryFull, errs.ErrKindDisabled, context.DeadlineExceeded, context.Canceled):
 		return Unavailable
 	case is(errs.ErrInvalidKey):
 		return InvalidKey
@@ -83,7 +83,8 @@ func ClassOf(err error) Class {
 type Failure struct {
 	Text string `json:"error"` // the message, for people
 	Class
-	Causes []string `json:"causes,omitempty"` // the texts of the errors that the program's own error wraps
+	Refusal string   `json:"refusal,omitempty"` // the code of the errs.Refusal that the program has returned
+	Causes  []string `json:"causes,omitempty"`  // the texts of the errors that the program's own error wraps
 	// RetryAfter is the pause that a rate limiter has asked the client for. It comes from a header, and not from the body.
 	RetryAfter time.Duration `json:"-"`
 }
@@ -98,3 +99,21 @@ func (c Class) Errorf(format string, args ...any) *Failure {
 
 // FromError returns a failure of this class with the text of err.
 func (c Class) FromError(err error) *Failure { return &Failure{Text: err.Error(), Class: c} }
+
+// FromProgram is like FromError for an error that the program has returned. A refusal in err gives the failure its code and its
+// status. Clients decide by Class.Code, so that stays.
+func (c Class) FromProgram(err error, causes []string) *Failure {
+	f := &Failure{Text: err.Error(), Class: c, Causes: causes}
+	if code, status := errs.RefusalIn(err); code != "" && c != Unavailable {
+		f.Refusal, f.Status = code, status
+	}
+	return f
+}
+
+// Codes lists the codes that a request can fail with. TypesNeeded only prepares one.
+func Codes() []string {
+	return []string{
+		InvalidRequest.Code, InvalidKey.Code, Denied.Code, KeyForgotten.Code, TooFarBehind.Code, TooLarge.Code, Rejected.Code,
+		ResultLost.Code, Internal.Code, Unsupported.Code, Unavailable.Code, OutcomeUnknown.Code,
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
@@ -28,30 +27,22 @@ func Unwrap[T any](holder interface{ open() *T }) *T { return holder.open() }
 
 // Node holds the internals of a raftstore.Replicated.
 type Node struct {
-	Logger      *slog.Logger
-	Registerer  prometheus.Registerer // may be nil
-	ID          string
-	Kinds       []*typed.Kind      // the program's kinds of command
-	Conversions []typed.Conversion // the program's Config.Conversions
-	HasTopics   bool               // some commands or results are Watchable
+	Machine    *typed.Machine
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer // may be nil
+	ID         string
 
 	// Cluster returns the ID of the cluster, or "" if the node has none yet.
 	Cluster func() string
 	// IndexOffset returns the difference between external indexes and raft's own.
 	IndexOffset func() uint64
-	// PauseID is typed.Machine.PauseID.
-	PauseID func() string
-	// LatestKeyMark is typed.Machine.LatestKeyMark.
-	LatestKeyMark func() (typed.KeyMark, bool)
 	// Do is like DoWithKey for a raftstore.Command, but does not limit the key. The key may end in a key mark, provided
-	// that LatestKeyMark has returned one.
+	// that Machine.LatestKeyMark has returned one.
 	Do func(ctx context.Context, key string, command any) (result any, err error)
 	// Read is like ReadWithIndex, for the route of package httpapi that the warning about a slow read names.
 	Read func(ctx context.Context, route string, read func(state any)) (index uint64, err error)
 	// CausesOf returns the texts of the errors that a *raftstore.CommandError wraps, by which errors.Is matches them.
 	CausesOf func(commandError any) []string
-	// ObserveRoute records a request to a route of package httpapi. errorCode is empty if it has succeeded.
-	ObserveRoute func(route string, took time.Duration, errorCode string)
 
 	// Outboxes is the set of the kinds whose outboxes this node is delivering.
 	Outboxes sync.Map
@@ -59,20 +50,9 @@ type Node struct {
 	AttemptsAt func(ctx context.Context, id string) (typed.Attempts, error)
 	// RecordAttempts commits a record. If begins is set, it adds an open attempt of this process.
 	RecordAttempts func(ctx context.Context, a typed.Attempts, begins bool) error
-	// HeldMessages is typed.Machine.HeldMessages.
-	HeldMessages func(ctx context.Context) ([]typed.Attempts, error)
 	// Deliveries has the size AllDeliveries. Each delivery of any outbox takes 1, or all if it must run alone.
 	Deliveries *semaphore.Weighted
-	// Stuck maps the IDs of the messages whose deliveries are stuck to the names of their outboxes.
-	Stuck *sync.Map
 }
 
 // AllDeliveries is the size of Node.Deliveries.
 const AllDeliveries = 1 << 40
-
-// PartialReplay is implemented by a machine that ignores the entries from some index on. An offline replay then starts from an
-// older snapshot if necessary, because the snapshot of a stop is at the very end of the log.
-type PartialReplay interface {
-	// ReplaysBefore returns that index, as users see it.
-	ReplaysBefore() uint64
-}

@@ -94,12 +94,17 @@ func compareBytes(n int) comparison {
 	}
 }
 
+func isTime(t reflect.Type) bool { return t.ConvertibleTo(reflect.TypeFor[time.Time]()) }
+
+// value returns the key that a pointer refers to, for messages.
+func (o *Order) value(key unsafe.Pointer) reflect.Value { return reflect.NewAt(o.typ, key).Elem() }
+
 // add appends the parts of a value of type t that lies at offset within the key.
 func (o *Order) add(t reflect.Type, offset uintptr) error {
 	switch kind := t.Kind(); {
 	case scalars[kind] != nil:
 		o.parts = append(o.parts, part{offset, scalars[kind]})
-	case t.ConvertibleTo(reflect.TypeFor[time.Time]()):
+	case isTime(t):
 		o.parts = append(o.parts, part{offset, compareTimes})
 		o.times = append(o.times, offset)
 	case kind == reflect.Struct:

@@ -6,16 +6,18 @@ import (
 	"unsafe"
 )
 
-// Prefix returns the range of the entries of t whose keys have these values in their first fields. values must not be
-// empty. Prefix panics if there are too many values, or if one has the wrong type, even if t is nil.
-func (o *Order) Prefix(t *Tree, values []any) Range {
-	if len(o.fields) == 0 {
+// HasFields reports whether the keys are structs with fields, as Prefix requires.
+func (o *Order) HasFields() bool { return len(o.fields) > 0 }
+
+// Prefix returns the part of r whose keys have these values in their first fields. values must not be empty. Prefix
+// panics if there are too many values, or if one has the wrong type, even if r is empty.
+func (o *Order) Prefix(r Range, values []any) Range {
+	if !o.HasFields() {
 		panic(fmt.Sprintf("ordered: Prefix needs a key with fields, which %v is not: use AtLeast and Below", o.typ))
 	}
 	if len(values) > len(o.fields) {
 		panic(fmt.Sprintf("ordered: Prefix got %d values, but %v has only %d fields", len(values), o.typ, len(o.fields)))
 	}
-	r := t.Range()
 	key := reflect.New(o.typ).UnsafePointer()
 	for i, value := range values {
 		f, given := o.fields[i], reflect.ValueOf(value)
@@ -29,10 +31,10 @@ func (o *Order) Prefix(t *Tree, values []any) Range {
 		}
 	}
 	// Only the parts of the given fields count, so the bounds enclose all keys that start with them.
-	r.low, r.high = o.at(key, Before), o.at(key, After)
-	r.low.parts = int32(o.fields[len(values)-1].parts)
-	r.high.parts = r.low.parts
-	return r
+	low, high := o.at(key, Before), o.at(key, After)
+	low.parts = int32(o.fields[len(values)-1].parts)
+	high.parts = low.parts
+	return r.from(low).to(high)
 }
 
 // accepts reports whether given has the type of the field target, or may have been an untyped constant for it.

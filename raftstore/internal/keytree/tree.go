@@ -8,6 +8,7 @@ package keytree
 
 import (
 	"reflect"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/tidwall/btree"
@@ -18,7 +19,8 @@ import (
 type Tree struct {
 	order   *Order
 	entries *btree.BTreeG[position]
-	changes uint64 // counts the calls of Set and Delete, so that an iteration notices them
+	changes uint64                  // counts the calls of Set and Delete, so that an iteration notices them
+	indexes atomic.Pointer[indexes] // nil if it has none
 }
 
 // New returns an empty tree for keys of the type key. It panics unless CheckKey accepts that type.
@@ -48,7 +50,10 @@ func (t *Tree) Get(key unsafe.Pointer) unsafe.Pointer {
 // afterward. Set is fastest if the keys are added in ascending order.
 func (t *Tree) Set(entry unsafe.Pointer) (replaced bool) {
 	t.changes++
-	_, replaced = t.entries.Load(t.order.at(entry, 0))
+	old, replaced := t.entries.Load(t.order.at(entry, 0))
+	if s := t.indexes.Load(); s != nil {
+		s.replace(old.key, entry)
+	}
 	return replaced
 }
 
@@ -58,7 +63,10 @@ func (t *Tree) Delete(key unsafe.Pointer) bool {
 		return false
 	}
 	t.changes++
-	_, deleted := t.entries.Delete(t.order.at(key, 0))
+	old, deleted := t.entries.Delete(t.order.at(key, 0))
+	if s := t.indexes.Load(); s != nil {
+		s.replace(old.key, nil)
+	}
 	return deleted
 }
 
@@ -66,6 +74,7 @@ func (t *Tree) Delete(key unsafe.Pointer) bool {
 // inclusive and exclusive bounds need no separate handling. The zero value is empty.
 type Range struct {
 	tree      *Tree
+	bounds    *Order // that of the keys that From and To take; in an index, they are only the start of the tree's keys
 	low, high position
 	backward  bool
 }
@@ -77,7 +86,11 @@ func (t *Tree) Range() Range {
 	if t.Len() == 0 {
 		return Range{}
 	}
-	return Range{tree: t, low: position{side: Before}, high: position{side: After}}
+	return t.whole(t.order)
+}
+
+func (t *Tree) whole(bounds *Order) Range {
+	return Range{tree: t, bounds: bounds, low: position{side: Before}, high: position{side: After}}
 }
 
 // From returns r with its lower bound raised to one side of key. It never widens the range.
@@ -85,10 +98,7 @@ func (r Range) From(side Side, key unsafe.Pointer) Range {
 	if r.tree == nil {
 		return r
 	}
-	if bound := r.tree.order.at(key, side); r.tree.order.less(r.low, bound) {
-		r.low = bound
-	}
-	return r
+	return r.from(r.bounds.at(key, side))
 }
 
 // To returns r with its upper bound lowered to one side of key. It never widens the range.
@@ -96,7 +106,18 @@ func (r Range) To(side Side, key unsafe.Pointer) Range {
 	if r.tree == nil {
 		return r
 	}
-	if bound := r.tree.order.at(key, side); r.tree.order.less(bound, r.high) {
+	return r.to(r.bounds.at(key, side))
+}
+
+func (r Range) from(bound position) Range {
+	if r.tree != nil && r.tree.order.less(r.low, bound) {
+		r.low = bound
+	}
+	return r
+}
+
+func (r Range) to(bound position) Range {
+	if r.tree != nil && r.tree.order.less(bound, r.high) {
 		r.high = bound
 	}
 	return r
@@ -110,10 +131,13 @@ func (r Range) Backward() Range {
 
 // Past returns the part of r that follows key in r's direction.
 func (r Range) Past(key unsafe.Pointer) Range {
-	if r.backward {
-		return r.To(Before, key)
+	switch {
+	case r.tree == nil:
+		return r
+	case r.backward:
+		return r.to(r.tree.order.at(key, Before))
 	}
-	return r.From(After, key)
+	return r.from(r.tree.order.at(key, After))
 }
 
 // Entries iterates over the range. The loop may change the tree: each step yields the entry that follows the previous

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // A member is eligible for leadership if it keeps up with the log, and passes the program's own checks. Each node
@@ -68,7 +68,7 @@ func (m *Monitor) ConfirmEligibility(ctx context.Context, id string) {
 
 // recordEligibility records the eligibility in the response r. asked is when the request was sent, and before is a copy
 // of the member from that time.
-func (m *Monitor) recordEligibility(before *Member, asked time.Time, r wire.Reply) {
+func (m *Monitor) recordEligibility(before *Member, asked time.Time, r peerrpc.Reply) {
 	if r.Fitness == nil { // the member has been replaced by one below the Floor
 		return
 	}

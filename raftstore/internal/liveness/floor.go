@@ -9,8 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A node works only with peers that run the last release or a later one. The floor is checked with each hello. A peer below it
@@ -19,9 +19,9 @@ import (
 // Floor is what a node requires of its peers.
 type Floor struct {
 	CommandSet uint32 // the oldest that the machine writes, or 0 if its versions are not command sets
-	Replicated bool   // this node is a Replicated
-	InFormat1  bool   // it is one, and does not know of a switch to data format 2
-	Upgraded   bool   // it has stored data with this release, so its cluster is above the floor
+	NamesBuild bool   // this node is a Replicated, which names its build in its hello
+	InFormat1  bool   // this node is a Replicated that knows of no switch to data format 2
+	Upgraded   bool   // this node has stored data with this release, so its cluster is above the floor
 }
 
 // Refusal returns the error for the node id. reason completes a sentence about that node. The text must fit into the response to a
@@ -39,13 +39,13 @@ func (f Floor) check(ctx context.Context, mux *network.Mux, addr string, h Hello
 	switch {
 	case h.ConfiguredVersion() < f.CommandSet:
 		return f.Refusal(h.ID, fmt.Sprintf("has command set %d, by its release or a hold, but needs %d", h.ConfiguredVersion(), f.CommandSet))
-	case f.Replicated && h.Build == "":
+	case f.NamesBuild && h.Build == "":
 		return f.Refusal(h.ID, "does not run Replicate of release 0.9.0 or later")
 	case h.Release > 0:
 	case f.InFormat1 && !h.LostData && h.Formats.Active < format.DataFormat2:
 		return fmt.Errorf("%w: %s still writes data format 1; save a backup, stop all nodes, and upgrade them at once, with unchanged types",
 			errs.ErrPeerTooOld, h.ID)
-	case !f.Replicated && f.CommandSet == 0: // the hello of such a program is the same since release 0.7.0
+	case !f.NamesBuild && f.CommandSet == 0: // the hello of such a program is the same since release 0.7.0
 		err := callStopping(ctx, mux, addr)
 		if errors.As(err, new(rpc.ServerError)) {
 			return f.Refusal(h.ID, "runs a release of the library before 0.9.0")
@@ -64,7 +64,7 @@ func callStopping(ctx context.Context, mux *network.Mux, addr string) error {
 	client := rpc.NewClient(conn)
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	return client.Call("Store.Stopping", &wire.Request{}, &wire.Reply{})
+	return client.Call("Store.Stopping", &peerrpc.Request{}, &peerrpc.Reply{})
 }
 
 // Refusal returns errs.ErrPeerTooOld if the latest hello of the member id was below the floor.

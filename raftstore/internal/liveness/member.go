@@ -10,7 +10,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Member is what this node knows about another member. It outlives individual connections, but not a change of the
@@ -34,15 +33,15 @@ type Member struct {
 	reconnected     chan struct{} // closed and replaced with each new connection
 
 	// The results of echoes and polls.
-	behind         uint64     // how many entries it lacked of those that were committed a poll earlier
-	behindSince    time.Time  // when behind last rose from 0; zero while behind is 0
-	LastPoll       wire.Reply // the member's latest response to a poll
+	behind         uint64        // how many entries it lacked of those that were committed a poll earlier
+	behindSince    time.Time     // when behind last rose from 0; zero while behind is 0
+	LastPoll       peerrpc.Reply // the member's latest response to a poll
 	clock          clockReading
 	echoes         echoTracker
-	link           *peerrpc.Link // shared by all copies
-	inboundStalled bool          // it says that its large messages to this node do not get through
-	Warning        string        // what it says needs attention
-	Eligibility    *wire.Fitness // nil before its first response
+	link           *peerrpc.Link    // shared by all copies
+	inboundStalled bool             // it says that its large messages to this node do not get through
+	Warning        string           // what it says needs attention
+	Eligibility    *peerrpc.Fitness // nil before its first response
 	report         eligibilityReport
 }
 
@@ -71,10 +70,12 @@ func (m *Member) CouldVote() bool {
 // PollIsFresh reports whether the member has recently responded to a poll, so that LastPoll is current.
 func (m *Member) PollIsFresh() bool { return time.Since(m.report.askedAt) < SilenceTimeout }
 
-// CannotWrite reports whether the member has said that it cannot write its log. It reads the text of the problem,
-// because that is all that a member sends.
+// CannotWrite reports whether the member has said that it cannot write its log.
 func (m *Member) CannotWrite() bool {
-	return strings.Contains(m.LastPoll.Detail, errs.CannotWritePrefix)
+	if m.LastPoll.Disk == 0 { // release 0.9.0 sends only the text of its problem
+		return strings.Contains(m.LastPoll.Detail, errs.CannotWritePrefix)
+	}
+	return m.LastPoll.Disk == peerrpc.DiskFails
 }
 
 // ClockAhead returns how far the member's wall clock is ahead of a clock that currently reads now, or 0 if that is unknown.

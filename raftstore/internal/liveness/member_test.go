@@ -8,8 +8,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 func TestSkippedIndexesAreNotReportedAsMissingEntries(t *testing.T) {
@@ -22,6 +22,15 @@ func TestSkippedIndexesAreNotReportedAsMissingEntries(t *testing.T) {
 			t.Errorf("got the problem %q, want one without a number of entries", problem)
 		}
 	}
+}
+
+func TestTheTextOfAProblemShowsAFailingDiskOnlyIfThereIsNoCode(t *testing.T) {
+	const text = "it cannot write its log: no space"
+	cannotWrite := func(reply peerrpc.Reply) bool { return (&Member{LastPoll: reply}).CannotWrite() }
+	assert.Equal(t, "the code with other words", cannotWrite(peerrpc.Reply{Disk: peerrpc.DiskFails, Detail: "no space"}), true)
+	assert.Equal(t, "the text with another code", cannotWrite(peerrpc.Reply{Disk: peerrpc.DiskWorks, Detail: text}), false)
+	assert.Equal(t, "the text from release 0.9.0", cannotWrite(peerrpc.Reply{Detail: text}), true)
+	assert.Equal(t, "another text from release 0.9.0", cannotWrite(peerrpc.Reply{Detail: "it is slow"}), false)
 }
 
 func TestANodeThatStopsApplyingTheLogIsNoLongerCaughtUp(t *testing.T) {
@@ -50,13 +59,13 @@ func TestAnOutdatedReportOfEligibilityIsDropped(t *testing.T) {
 	member := &Member{peer: raftnode.Peer{ID: "n2"}, reconnected: make(chan struct{})}
 	m := Monitor{members: map[string]*Member{"n2": member}}
 	record := func(before Member, asked time.Time, reason string) string {
-		m.recordEligibility(&before, asked, wire.Reply{CannotLead: reason, Fitness: new(wire.Fitness)})
+		m.recordEligibility(&before, asked, peerrpc.Reply{CannotLead: reason, Fitness: new(peerrpc.Fitness)})
 		return member.IneligibleReason()
 	}
 	assert.Equal(t, "after a current report", record(*member, now, "no route"), "no route")
 	assert.Equal(t, "after an overtaken report", record(*member, now.Add(-time.Second), ""), "no route")
 	assert.Equal(t, "after a report on an earlier connection", record(Member{peer: member.peer}, now, ""), "no route")
-	m.recordEligibility(member, now, wire.Reply{})
+	m.recordEligibility(member, now, peerrpc.Reply{})
 	assert.Equal(t, "after a response without a report", member.IneligibleReason(), "no route")
 	assert.Equal(t, "after the report of a removed member", record(Member{peer: raftnode.Peer{ID: "n3"}}, now, ""), "no route")
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 const (
@@ -59,7 +58,7 @@ type Config struct {
 	OnHello func(Hello) // receives each hello of another node
 
 	// OnPoll receives each member's response to a poll, and how long the call took.
-	OnPoll func(id string, r wire.Reply, took time.Duration)
+	OnPoll func(id string, r peerrpc.Reply, took time.Duration)
 
 	// AppendsFailing reports whether this node leads, and its latest append to a member has failed.
 	AppendsFailing func(id string) bool

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 )
 
 // After each echo, the Monitor polls the member with the Position call. The poll uses the RPC connection, so it also
@@ -24,7 +24,7 @@ func (m *Monitor) pollPosition(connected context.Context, member *Member, commit
 	defer cancel()
 	before, _ := m.Member(member.peer.ID)
 	asked := time.Now()
-	r, err := m.peers.Call(ctx, member.peer, "Position", wire.Request{Fitness: true})
+	r, err := m.peers.Call(ctx, member.peer, "Position", peerrpc.Request{Fitness: true})
 	defer m.checkLink(connected, member, errors.Is(err, context.DeadlineExceeded))
 	if err != nil {
 		return

@@ -16,7 +16,7 @@ import (
 //
 // In general, only members may connect. But a caller that this node does not know may either have been removed, or have
 // joined while this node was down. The caller's log position tells the two cases apart; see "Removed nodes" in
-// DESIGN.md. Authorize returns errs.ErrRemoved only for a removal that is committed.
+// DESIGN.md. Authorize returns errs.ErrCallerRemoved only for a removal that is committed.
 func (m *Manager) Authorize(c network.Caller) error {
 	if err := m.monitor.Refusal(c.ID); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (m *Manager) Authorize(c network.Caller) error {
 			return nil
 		}
 	case sameCluster && c.Log != format.Position{}: // this node's log is at least as long, and its members are committed
-		return fmt.Errorf("%w: %s is no longer a member", errs.ErrRemoved, c.ID)
+		return fmt.Errorf("%w: %s is no longer a member", errs.ErrCallerRemoved, c.ID)
 	}
 	return fmt.Errorf("%w: %q is not a member of this cluster", errs.ErrUntrusted, c.ID)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A cluster is bootstrapped once, by the first node in Config.Peers. That node waits until every other peer has
@@ -153,7 +153,7 @@ func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
 	var calls sync.WaitGroup
 	for _, p := range m.otherPeers() {
 		calls.Go(func() {
-			_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1, DataFormat: m.DataFormat()})
+			_, _ = m.peers.Call(ctx, p, "Admit", peerrpc.Request{Cluster: m.dir.Info().Cluster, Version: 1, DataFormat: m.DataFormat()})
 		})
 	}
 	calls.Wait()

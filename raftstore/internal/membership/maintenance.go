@@ -10,8 +10,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // The leader runs a reconciliation loop, which brings the metadata and each member's vote in line with what it knows
@@ -118,7 +118,7 @@ func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, 
 	case h.LostData:
 		delete(m.catchUpTargets, p.ID)
 		end := m.node.Position()
-		req := wire.Request{Cluster: meta.Cluster, Version: meta.Version, DataFormat: meta.DataFormat, Term: end.Term, Index: end.Index}
+		req := peerrpc.Request{Cluster: meta.Cluster, Version: meta.Version, DataFormat: meta.DataFormat, Term: end.Term, Index: end.Index}
 		_, err := m.peers.Call(ctx, p, "Admit", req)
 		return true, err
 	case !shouldVote:

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
@@ -62,10 +62,10 @@ type Manager struct {
 
 	// changeMu is held on the leader from the decision on a change of the metadata or the members until that change is
 	// committed or has failed. Each change builds on the previous one, so only one may be under way.
-	changeMu longlock.Mutex
+	changeMu syncutil.Mutex
 	// admitMu is held while this node is admitted to a cluster, or begins to bootstrap one, so that neither overwrites
 	// the cluster ID that the other has recorded.
-	admitMu longlock.Mutex
+	admitMu syncutil.Mutex
 
 	participating atomic.Bool           // raft's connections are accepted; see participate
 	startedAlone  atomic.Bool           // this node was the only member when it started
@@ -75,7 +75,7 @@ type Manager struct {
 
 	serving         servingState
 	intended        intendedCluster
-	saveMu          longlock.Mutex              // serializes saveServingState
+	saveMu          syncutil.Mutex              // serializes saveServingState
 	lastForeignCall atomic.Pointer[foreignCall] // nil before the first
 	exchangeDue     sync.Map                    // the set of IDs of the members to ask for recoveries
 	tasks           sync.Map                    // the set of keys of the running tasks; see goExclusive

@@ -148,7 +148,7 @@ func (m *Manager) merge(from report) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range from.Recoveries {
-		r.VoidReason = fmt.Sprintf("%.200s", r.VoidReason) // it ends up in every hello
+		r.VoidReason = fmt.Sprintf("%.200s", r.VoidReason) // it ends up in this node's warning, and so in its response to every poll
 		i := slices.IndexFunc(s.recoveries, func(known storage.Recovery) bool { return known.ID == r.ID })
 		concernsCluster := info.Cluster != "" && (r.OldCluster == info.Cluster || from.Cluster == info.Cluster)
 		switch {

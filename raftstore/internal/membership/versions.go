@@ -53,7 +53,7 @@ func (m *Manager) IsAboveFloor() bool {
 	return Versions{m.MinVersion(), m.DataFormat()}.covers(m.cfg.Oldest)
 }
 
-// BelowFloor says why a node accepts no commands unless IsAboveFloor.
+// BelowFloor is the reason that a node gives for refusing commands while IsAboveFloor is false.
 const BelowFloor = "no leader has upgraded the cluster's data yet; if that lasts, upgrade all nodes"
 
 // AwaitFloor waits until a command may be forwarded. A leader of release 0.9.0 would stamp it with an older command set for as long

@@ -32,7 +32,7 @@ const (
 const (
 	// ProtocolVersion is the version of the preamble.
 	ProtocolVersion = 2
-	// maxProtocolVersion has the same preamble. The raft of release 0.9.0 dials with it.
+	// maxProtocolVersion is the highest version that a node accepts. Its preamble is the same, and the raft of release 0.9.0 sends it.
 	maxProtocolVersion = 3
 	// HandshakeTimeout bounds the TLS handshake and the preamble.
 	HandshakeTimeout = 5 * time.Second

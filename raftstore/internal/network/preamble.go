@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
@@ -26,7 +25,7 @@ import (
 //	log position  term and index, 8 bytes each, big-endian
 //
 // Each ID is preceded by its length in one byte, and may be empty. An empty target accepts any node.
-// The other node responds with a zero byte, or with the length and the text of its reason for rejecting the caller.
+// response.go describes what the other node sends back.
 
 // Caller is what a connection's preamble says about its caller.
 type Caller struct {
@@ -106,18 +105,6 @@ func (m *Mux) checkCaller(conn net.Conn, c Caller, target string) error {
 	return m.handlers.Authorize(c)
 }
 
-// writeResponse tells the caller whether it may connect. refusal is nil if it may. Its text is cut to the 255 bytes
-// that a length of one byte allows.
-func writeResponse(conn net.Conn, refusal error) error {
-	text := ""
-	if refusal != nil {
-		text = refusal.Error()
-		text = text[:min(len(text), 255)]
-	}
-	_, err := conn.Write(append([]byte{byte(len(text))}, text...))
-	return err
-}
-
 // sendPreamble performs the dialing side of the handshake, and returns the connection to use from then on. If the other
 // node rejects this one as removed or as part of another cluster, it also tells the handlers.
 func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, kind byte, target string) (net.Conn, error) {
@@ -151,32 +138,6 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, kind byte, target
 		return nil, err
 	}
 	return conn, conn.SetDeadline(time.Time{})
-}
-
-// readResponse reads the response to a preamble from this node, whose ID is id. It returns nil if the node is accepted.
-// A rejection wraps errs.ErrRefused and, where the text starts with that of a known error, that error too. The
-// protocol has no code for a rejection.
-func readResponse(conn io.Reader, id string) error {
-	var n [1]byte
-	if _, err := io.ReadFull(conn, n[:]); err != nil {
-		return fmt.Errorf("%w: %w", ErrNoResponse, err)
-	}
-	if n[0] == 0 {
-		return nil
-	}
-	text := make([]byte, n[0])
-	if _, err := io.ReadFull(conn, text); err != nil {
-		return err
-	}
-	for _, known := range []error{errs.ErrWrongCluster, errs.ErrWrongNode, errs.ErrUntrusted, errs.ErrRemoved} {
-		if reason, ok := strings.CutPrefix(string(text), known.Error()+": "); ok {
-			if errors.Is(known, errs.ErrRemoved) && !strings.HasPrefix(reason, id+" ") {
-				break // the other node reports its own removal
-			}
-			return fmt.Errorf("%w: %w: %s", errs.ErrRefused, known, reason)
-		}
-	}
-	return fmt.Errorf("%w: %s", errs.ErrRefused, text)
 }
 
 // readID reads a node ID or a cluster ID, which is preceded by its length and may be empty.

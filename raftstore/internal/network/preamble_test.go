@@ -124,13 +124,3 @@ func TestADialWithoutAnAnswerFailsInTime(t *testing.T) {
 		}
 	})
 }
-
-func TestOnlyTheNodeThatARefusalNamesCountsAsRemoved(t *testing.T) {
-	for named, want := range map[string]bool{"n1": true, "n2": false, "n10": false} {
-		text := errs.ErrRemoved.Error() + ": " + named + " is no longer a member"
-		err := readResponse(bytes.NewReader(append([]byte{byte(len(text))}, text...)), "n1")
-		if !errors.Is(err, errs.ErrRefused) || errors.Is(err, errs.ErrRemoved) != want {
-			t.Errorf("n1 got %v; want a refusal that counts as its removal: %t", err, want)
-		}
-	}
-}

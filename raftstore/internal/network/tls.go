@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -42,7 +42,7 @@ type TLSFiles struct {
 	nextRoots *x509.CertPool
 
 	// Only Refresh uses these.
-	files         filewatch.Files
+	files         textfile.Watch
 	unreportedErr error // why the new files can't be used, until that is reported
 }
 
@@ -50,7 +50,7 @@ type TLSFiles struct {
 // checks it in a single-node cluster. A reloaded certificate must name this node.
 func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
 	f := &TLSFiles{
-		cfg: cfg, id: id, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
+		cfg: cfg, id: id, host: func() string { return "" }, files: textfile.Watch{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
 	}
 	contents, err := f.files.Changed()
 	if err != nil {
@@ -191,7 +191,7 @@ func (f *TLSFiles) checkRenewal(cert *tls.Certificate, roots *x509.CertPool, ca 
 		chain = append(chain, ca.Raw)
 	}
 	err := cmp.Or(checkName(cert.Leaf, f.id), certs.CheckRenewal(f.cert.Leaf, cert.Leaf),
-		certs.CheckHost(f.cert.Leaf, cert.Leaf, f.host()), filewatch.CheckValid(chain...))
+		certs.CheckHost(f.cert.Leaf, cert.Leaf, f.host()), textfile.CheckValid(chain...))
 	if err != nil || !f.trusted {
 		return err
 	}

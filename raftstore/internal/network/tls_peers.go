@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // An operator may replace the certificates and CAs of the nodes in any order. A node that switched too early would be
@@ -81,7 +81,7 @@ func (f *TLSFiles) Rejects(p PeerCertificate) bool {
 	return len(p.Chain) > 0 && !p.trustedBy(roots)
 }
 
-// checkPeers returns an error that wraps filewatch.ErrTryAgain if changing to roots would cut this node off from the
+// checkPeers returns an error that wraps textfile.ErrTryAgain if changing to roots would cut this node off from the
 // majority. A minority cannot block the change, or a stolen key could keep its own CA trusted. peers returns all
 // members, including this node.
 func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertificate) error {
@@ -111,10 +111,10 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 		return nil
 	}
 	return fmt.Errorf("raftstore: the changed %s rejects the certificate of node %s, so this node could not reach a majority; "+
-		"%w", f.cfg.CAFile, rejectedID, filewatch.ErrTryAgain)
+		"%w", f.cfg.CAFile, rejectedID, textfile.ErrTryAgain)
 }
 
-// checkTrusted returns an error that wraps filewatch.ErrTryAgain if no majority trusts the certificate offered yet, so
+// checkTrusted returns an error that wraps textfile.ErrTryAgain if no majority trusts the certificate offered yet, so
 // that this node would drop out by using it. Members that don't respond are assumed to trust the issuer of the
 // certificate in use, and no other.
 func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCertificate) error {
@@ -122,7 +122,7 @@ func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCer
 	if inUse == nil || offered.Leaf.Equal(inUse.Leaf) {
 		return nil
 	}
-	if f.isExpired() || filewatch.CheckValid(inUse.Certificate...) != nil { // the certificate in use does not work either
+	if f.isExpired() || textfile.CheckValid(inUse.Certificate...) != nil { // the certificate in use does not work either
 		return nil
 	}
 	_, ca := f.Certificates()
@@ -142,7 +142,7 @@ func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCer
 		return nil
 	}
 	return fmt.Errorf("raftstore: no majority trusts the new certificate in %s yet; add its CA to the CA file of %s; %w",
-		f.cfg.CertFile, strings.Join(untrusting, " and "), filewatch.ErrTryAgain)
+		f.cfg.CertFile, strings.Join(untrusting, " and "), textfile.ErrTryAgain)
 }
 
 // isExpired reports whether the certificate in use is rejected because it, an intermediate or their CA has expired.

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 func newAuthority(t *testing.T) *certs.Authority {
@@ -165,7 +165,7 @@ func TestAnExpiredCertificateIsReplacedWithoutWaitingForTrust(t *testing.T) {
 			pair := issue(t, next, "n1")
 			return files.load([][]byte{pair.Certificate, pair.Key, slices.Concat(old.PEM(), next.PEM())}, silent)
 		}
-		if err := renew(); !errors.Is(err, filewatch.ErrTryAgain) {
+		if err := renew(); !errors.Is(err, textfile.ErrTryAgain) {
 			t.Fatalf("while the old certificate is valid: got %v, want the node to wait", err)
 		}
 		time.Sleep(2 * time.Hour)
@@ -192,7 +192,7 @@ func TestOnlyAMemberThatWouldBeLostHoldsUpANewCAFile(t *testing.T) {
 	_, both := loadFiles(t, pair, own, added).current()
 	_, onlyAdded := loadFiles(t, pair, added).current()
 	assert.ErrorIs(t, "adding a CA", loadFiles(t, pair, own).checkPeers(both, peers), nil)
-	assert.ErrorIs(t, "leaving its own CA", loadFiles(t, pair, own).checkPeers(onlyAdded, peers), filewatch.ErrTryAgain)
+	assert.ErrorIs(t, "leaving its own CA", loadFiles(t, pair, own).checkPeers(onlyAdded, peers), textfile.ErrTryAgain)
 	assert.ErrorIs(t, "leaving a CA that is not its own", loadFiles(t, pair, newAuthority(t)).checkPeers(onlyAdded, peers), nil)
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -94,7 +94,7 @@ type Log struct {
 	dir    string
 	logger *slog.Logger
 
-	mu       longlock.Mutex // guards the fields below; it is never held during a sync
+	mu       syncutil.Mutex // guards the fields below; it is never held during a sync
 	records  recordsByIndex
 	ledUntil map[uint32]uint64 // for each version, the highest index of a record with Led
 	segments []segment         // oldest first
@@ -308,7 +308,7 @@ func (l *Log) Close() {
 	}
 }
 
-// Seal is Close for a clean stop. It makes the records durable, and then leaves a mark that none is missing.
+// Seal is Close for a clean stop. It makes the records durable, and then leaves a mark that the latest one is on the disk.
 func (l *Log) Seal() (err error) {
 	l.mu.Lock()
 	tail := l.tail

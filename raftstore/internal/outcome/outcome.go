@@ -1,6 +1,8 @@
 // Package outcome records what a node's commands did, in terms that no change of the program's types can alter: whether
 // apply refused each command, and how many messages the command added to each outbox. A release that handles an entry
 // differently is found by comparing its outcomes with the recorded ones. See "Changes of logic" in raftstore/DESIGN.md.
+//
+// A [ResultLog] keeps checksums of the latest results themselves, by which nodes of one release notice that they have diverged.
 package outcome
 
 import (

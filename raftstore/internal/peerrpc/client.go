@@ -12,11 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Client makes calls to other nodes. It opens one connection to each on demand, which all calls share. It is safe for
@@ -25,8 +24,8 @@ type Client struct {
 	node           *raftnode.Node
 	mux            *network.Mux
 	deposedTimeout time.Duration // how long to keep waiting for the response of a deposed leader
-	lastCallID     atomic.Uint64 // the latest wire.Request.Call
-	dialing        sync.Map      // a *longlock.Mutex for each raftnode.Peer, so that its callers share one dial
+	lastCallID     atomic.Uint64 // the latest Request.Call
+	dialing        sync.Map      // a *syncutil.Mutex for each raftnode.Peer, so that its callers share one dial
 
 	mu    sync.Mutex             // guards conns, and the closed flag of each connection
 	conns map[string]*connection // by node ID; nil after Close
@@ -52,7 +51,7 @@ func NewClient(node *raftnode.Node, mux *network.Mux, heartbeat time.Duration) *
 // Callers rely on the errors to decide whether a retry is safe. Call returns errs.ErrNoLeader if the request was not
 // sent, and errs.ErrOutcomeUnknown if it may have been, but no response has arrived. An error in the response is
 // translated by replyError. If p's release lacks the method, the error is errs.ErrPeerTooOld.
-func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req wire.Request) (wire.Reply, error) {
+func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req Request) (Reply, error) {
 	if d, ok := ctx.Deadline(); ok {
 		req.Timeout = max(time.Until(d), time.Millisecond)
 	}
@@ -61,12 +60,12 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 	for range 2 {                   // a cached connection may turn out to be dead, so allow for one more
 		pc, err := c.getOrDial(ctx, p, toLeader)
 		if err != nil {
-			return wire.Reply{}, unreachable(p, err)
+			return Reply{}, unreachable(p, err)
 		}
 		done, err := c.await(ctx, p, toLeader, c.send(pc, method, req))
 		if err != nil {
-			c.send(pc, "Cancel", wire.Request{Call: req.Call})
-			return wire.Reply{}, errs.OutcomeUnknown(err)
+			c.send(pc, "Cancel", Request{Call: req.Call})
+			return Reply{}, errs.OutcomeUnknown(err)
 		}
 		r, err := c.result(p, done)
 		if errors.Is(err, rpc.ErrShutdown) {
@@ -78,20 +77,20 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 		}
 		return r, err
 	}
-	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
+	return Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
 }
 
 // AskFitness returns p's response to a poll. It tries again if the connection breaks, because after a power failure, that
 // connection may have been to p's previous process.
-func (c *Client) AskFitness(ctx context.Context, p raftnode.Peer) (wire.Reply, error) {
-	r, err := c.Call(ctx, p, "Position", wire.Request{Fitness: true})
+func (c *Client) AskFitness(ctx context.Context, p raftnode.Peer) (Reply, error) {
+	r, err := c.Call(ctx, p, "Position", Request{Fitness: true})
 	if errors.Is(err, errs.ErrOutcomeUnknown) && ctx.Err() == nil {
-		return c.Call(ctx, p, "Position", wire.Request{Fitness: true})
+		return c.Call(ctx, p, "Position", Request{Fitness: true})
 	}
 	return r, err
 }
 
-// needsLeader reports whether only the leader can serve a method. The list has the methods that any member serves.
+// needsLeader reports whether only the leader can serve a method. That holds for all but those listed here.
 func needsLeader(method string) bool {
 	return !slices.Contains([]string{
 		"Position", "Admit", "Able", "Checksum", "Verified", "Results", "Outcomes", "PreparePurge", "Purge",
@@ -108,9 +107,9 @@ func (c *Client) closeReason(p raftnode.Peer) error {
 
 // send starts a call, and returns the channel that receives it when it is done. It never blocks, even if the connection
 // is stuck, because it writes the request on another goroutine.
-func (c *Client) send(pc *connection, method string, req wire.Request) <-chan *rpc.Call {
+func (c *Client) send(pc *connection, method string, req Request) <-chan *rpc.Call {
 	done := make(chan *rpc.Call, 1)
-	c.node.Background.Go(func() { pc.client.Go("Store."+method, &req, &wire.Reply{}, done) })
+	c.node.Background.Go(func() { pc.client.Go("Store."+method, &req, &Reply{}, done) })
 	return done
 }
 
@@ -140,18 +139,18 @@ func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, resp
 }
 
 // result returns the reply and the error of a finished call. It passes rpc.ErrShutdown on unchanged, for Call to interpret.
-func (c *Client) result(from raftnode.Peer, done *rpc.Call) (wire.Reply, error) {
+func (c *Client) result(from raftnode.Peer, done *rpc.Call) (Reply, error) {
 	if errors.Is(done.Error, rpc.ErrShutdown) {
-		return wire.Reply{}, rpc.ErrShutdown
+		return Reply{}, rpc.ErrShutdown
 	}
 	// net/rpc has only a text for this case, in which no method has run.
 	if e, ok := errors.AsType[rpc.ServerError](done.Error); ok && strings.HasPrefix(string(e), "rpc: can't find method ") {
-		return wire.Reply{}, fmt.Errorf("%w: %s runs an earlier release, which cannot do that; upgrade it first", errs.ErrPeerTooOld, from.ID)
+		return Reply{}, fmt.Errorf("%w: %s runs an earlier release, which cannot do that; upgrade it first", errs.ErrPeerTooOld, from.ID)
 	}
 	if done.Error != nil {
-		return wire.Reply{}, errs.OutcomeUnknown(done.Error)
+		return Reply{}, errs.OutcomeUnknown(done.Error)
 	}
-	r := *done.Reply.(*wire.Reply)
+	r := *done.Reply.(*Reply)
 	return r, c.replyError(from.ID, &r)
 }
 
@@ -186,8 +185,8 @@ func (c *Client) getOrDial(ctx context.Context, p raftnode.Peer, toLeader bool) 
 		ctx, cancel = c.node.UntilDeposed(ctx, p.ID)
 		defer cancel()
 	}
-	lock, _ := c.dialing.LoadOrStore(p, new(longlock.Mutex))
-	dialing := lock.(*longlock.Mutex)
+	lock, _ := c.dialing.LoadOrStore(p, new(syncutil.Mutex))
+	dialing := lock.(*syncutil.Mutex)
 	if err := dialing.Acquire(ctx); err != nil {
 		return nil, err
 	}

@@ -7,13 +7,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// net/rpc reduces an error to its text. So the methods put their errors into the wire.Reply instead, as a code and a
+// net/rpc reduces an error to its text. So the methods put their errors into the Reply instead, as a code and a
 // text, from which the caller rebuilds an error that works with errors.Is.
 
-// The values of wire.Reply.Code. They are part of the wire protocol, so they must never be renumbered.
+// The values of Reply.Code. They are part of the wire protocol, so they must never be renumbered.
 const (
 	codeOK        = iota
 	codeFailed    // an error without a code of its own
@@ -45,14 +44,14 @@ var codeErrors = map[int]error{
 }
 
 // SetNotLeader puts a raftstore.NotLeaderError into a reply, together with the leader to redirect to.
-func SetNotLeader(r *wire.Reply, err error, leader raftnode.Peer) {
+func SetNotLeader(r *Reply, err error, leader raftnode.Peer) {
 	r.Code, r.Detail, r.LeaderID, r.LeaderAddr = codeNotLeader, err.Error(), leader.ID, leader.Addr
 }
 
 // SetMemoryFull puts errs.ErrMemoryFull into a reply. Release 0.9.0 would tell its HTTP clients that the outcome of an unfamiliar error is
 // unknown, so the code is one that it reports as not executed. A Replicated would keep retrying after codeNoLeader, and the dispatcher
 // takes codeTooOld for an internal error.
-func SetMemoryFull(r *wire.Reply, err error, replicated bool) {
+func SetMemoryFull(r *Reply, err error, replicated bool) {
 	r.Code, r.Detail = codeNoLeader, err.Error()
 	r.MemoryFull = true
 	if replicated {
@@ -61,7 +60,7 @@ func SetMemoryFull(r *wire.Reply, err error, replicated bool) {
 }
 
 // SetError puts an error into a reply; use SetNotLeader for a redirection, and SetMemoryFull for that refusal.
-func SetError(r *wire.Reply, err error) { r.Code, r.Detail = codeOf(err), err.Error() }
+func SetError(r *Reply, err error) { r.Code, r.Detail = codeOf(err), err.Error() }
 
 // codeOf returns the code that stands for err. errs.ErrOutcomeUnknown takes precedence over all other causes, because the
 // caller must not assume that the call had no effect. Among the others, the lowest code wins.
@@ -87,12 +86,12 @@ var ErrPeerNotAdmitted = errors.New("it is not admitted to the cluster")
 
 // replyError returns the error in a reply from the node with the ID from, or nil. Errors that describe that node's own
 // state, such as that it is stopping, become errs.ErrNoLeader, because the caller only needs to try another node.
-func (c *Client) replyError(from string, r *wire.Reply) error {
+func (c *Client) replyError(from string, r *Reply) error {
 	switch r.Code {
 	case codeOK:
 		return nil
 	case codeUnknown:
-		return errs.OutcomeUnknown(errors.New(r.Detail))
+		return &errs.PeerError{Text: r.Detail, Cause: errs.ErrOutcomeUnknown}
 	case codeClosed:
 		return fmt.Errorf("%w: %s is stopping", errs.ErrNoLeader, from)
 	case codeNotAdmitted:
@@ -101,20 +100,7 @@ func (c *Client) replyError(from string, r *wire.Reply) error {
 		return c.node.NewNotLeaderError(raftnode.Peer{ID: r.LeaderID, Addr: r.LeaderAddr})
 	}
 	if r.MemoryFull {
-		return &remoteError{r.Detail, errs.ErrMemoryFull}
+		return &errs.PeerError{Text: r.Detail, Cause: errs.ErrMemoryFull}
 	}
-	if e := codeErrors[r.Code]; e != nil {
-		return &remoteError{r.Detail, e}
-	}
-	return errors.New(r.Detail)
+	return &errs.PeerError{Text: r.Detail, Cause: codeErrors[r.Code]}
 }
-
-// remoteError has the text of another node's error, and wraps the corresponding local error.
-type remoteError struct {
-	text  string
-	cause error
-}
-
-func (e *remoteError) Error() string { return e.text }
-
-func (e *remoteError) Unwrap() error { return e.cause }

@@ -11,7 +11,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A link with a wrong MTU drops large packets, but passes echoes and heartbeats, which are small. TCP delivers nothing
@@ -121,7 +120,7 @@ func (l *Link) probeIsLost(ctx context.Context, timeout time.Duration) bool {
 	defer cancel()
 	probeClient := NewClient(l.Client.node, l.Client.mux, 0)
 	defer probeClient.Close()
-	_, err := probeClient.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
+	_, err := probeClient.Call(ctx, l.Peer, "Position", Request{Data: make([]byte, probeBytes)})
 	// An error that comes before anything large is sent, such as a refusal, says nothing about the link. But TLS sends large packets too.
 	return errors.Is(err, errs.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || network.IsPacketLoss(err)
 }

@@ -6,8 +6,6 @@ import (
 	"net/rpc"
 	"sync"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Serve serves the calls on a connection until it ends. service returns the receiver of the calls, which must embed the
@@ -27,11 +25,11 @@ type ServerConn struct {
 	ctx context.Context // ends with the connection
 
 	mu    sync.Mutex
-	calls map[uint64]runningCall // by wire.Request.Call; guarded by mu
+	calls map[uint64]runningCall // by Request.Call; guarded by mu
 }
 
 // Handle calls f with a context that ends when the caller cancels the call, its timeout expires, or the connection ends.
-func (s *ServerConn) Handle(req *wire.Request, f func(context.Context) error) error {
+func (s *ServerConn) Handle(req *Request, f func(context.Context) error) error {
 	ctx := s.findOrAddCall(req.Call).ctx
 	defer s.end(req.Call)
 	if req.Timeout > 0 {
@@ -54,7 +52,7 @@ const cancellationLifetime = 10 * time.Second
 
 // Cancel is the RPC method that cancels the call req.Call, whose caller has given up. net/rpc runs each call in its own
 // goroutine, so that call may not have started yet, or may have ended.
-func (s *ServerConn) Cancel(req *wire.Request, _ *wire.Reply) error {
+func (s *ServerConn) Cancel(req *Request, _ *Reply) error {
 	s.findOrAddCall(req.Call).cancel()
 	time.AfterFunc(cancellationLifetime, func() { s.end(req.Call) })
 	return nil

@@ -169,8 +169,61 @@ func (c Codec) CanStream() bool { return c.canStream }
 func (c Codec) DecodeStream(from io.Reader) (v any, rest io.Reader, err error) {
 	v = c.New()
 	d := jsontext.NewDecoder(from, c.options)
-	err = jsonv2.UnmarshalDecode(d, v)
+	err = jsonv2.UnmarshalDecode(d, v, jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(c.decodeOuter)))
 	return v, io.MultiReader(bytes.NewReader(d.UnreadBuffer()), from), err
+}
+
+// decodeOuter decodes a value that lies in no collection of the state. That is where the large maps usually are.
+// It could not be given an unexported struct that is embedded under a JSON name, but a type with one cannot be streamed.
+func (c Codec) decodeOuter(d *jsontext.Decoder, into any) error {
+	v := reflect.ValueOf(into).Elem()
+	switch info := infoOf(v.Type()); {
+	case info.custom():
+	case info.kind == reflect.Struct || info.kind == reflect.Pointer:
+		return errors.ErrUnsupported // makes encoding/json/v2 go on with what it contains
+	case v.Kind() == reflect.Map && v.IsNil() && info.key().kind == reflect.String && !info.key().custom() && d.PeekKind() == '{':
+		return c.decodeMap(d, v)
+	}
+	return jsonv2.UnmarshalDecode(d, into, c.options)
+}
+
+// decodeMap decodes an object into the Go map m, whose keys are plain strings. It makes the map only once it knows the size, because
+// a map that grows reads all of its keys again and again, in random order.
+func (c Codec) decodeMap(d *jsontext.Decoder, m reflect.Value) error {
+	if _, err := d.ReadToken(); err != nil {
+		return err
+	}
+	var keys []string
+	var blocks []reflect.Value // slices of values; see pieceSize
+	t := m.Type().Elem()
+	fast, maxBlock := infoOf(t).fastDecoder(), int(pieceSize/(t.Size()+1))
+	for free := 0; d.PeekKind() != '}'; free-- {
+		key, err := d.ReadToken()
+		if err != nil {
+			return err
+		}
+		if free == 0 {
+			free = min(len(keys), maxBlock) + 1
+			blocks = append(blocks, reflect.MakeSlice(reflect.SliceOf(t), free, free))
+		}
+		keys = append(keys, key.String())
+		block := blocks[len(blocks)-1]
+		if err := decodeEntry(d, ":", block.Index(block.Len()-free), fast, c.options); err != nil {
+			return err
+		}
+	}
+	m.Set(reflect.MakeMapWithSize(m.Type(), len(keys)))
+	key := reflect.New(m.Type().Key()).Elem()
+	for i, block := range blocks {
+		blocks[i] = reflect.Value{} // lets the garbage collector free the block
+		for j := 0; j < block.Len() && len(keys) > 0; j++ {
+			key.SetString(keys[0])
+			m.SetMapIndex(key, block.Index(j))
+			keys = keys[1:]
+		}
+	}
+	_, err := d.ReadToken()
+	return err
 }
 
 // CutValue splits data after the JSON value that it starts with. It validates the value, but does not copy it.

@@ -30,14 +30,14 @@ type encoder struct {
 	depth   int
 	message bool    // keep all output, and fail at anything that may not survive; see encodeSimple
 	links   *linker // is told of each value; nil if there are no links to find within the current one
-	err     error   // the first error, after which nothing more is written
+	sorted  sortedMap
+	err     error // the first error, after which nothing more is written
 }
 
-// encode writes the JSON of the value that v points to. links may be nil.
-func encode(to io.Writer, v reflect.Value, links *linker) error {
-	e := &encoder{to: to, links: links}
-	if links != nil {
-		links.refer(v, infoOf(v.Type()))
+// encode writes the JSON of the value that v points to.
+func (e *encoder) encode(v reflect.Value) error {
+	if e.links != nil {
+		e.links.refer(v, infoOf(v.Type()))
 	}
 	e.value(v.Elem(), infoOf(v.Type().Elem()))
 	e.flush()
@@ -194,12 +194,12 @@ func (e *encoder) entries(m reflect.Value, info *typeInfo) {
 	t, key := m.Type().Key(), info.key()
 	zero := reflect.Zero(t)
 	hasPlainKeys := t.Kind() == reflect.String || ((zero.CanInt() || zero.CanUint()) && !key.encodes)
-	entries := sortedEntries(m)
+	entries := e.sorted.entriesOf(m)
 	e.write("{")
 	for i := 0; i < len(entries) && e.err == nil; i++ {
 		e.separate(i)
 		text := entries[i].text
-		hasText := (key.text || t == timeType) && text != "" // which it is after an error
+		hasText := (key.text || t == timeType) && text != "" // the text is empty if the key's method has failed
 		if (!hasPlainKeys && !hasText) || !e.keep(appendString(e.pending, text)) {
 			// Let encoding/json write the key, in a map with only that entry.
 			alone := reflect.MakeMap(reflect.MapOf(t, reflect.TypeFor[int]()))
@@ -295,7 +295,7 @@ func countDown(v reflect.Value, n int) int {
 // compared.
 func encodeAgain(v reflect.Value, size int) (document, error) {
 	buffer := Buffer{last: make([]byte, 0, size+size/3)} // the extra third is for new fields
-	if err := encode(&buffer, v, nil); err != nil {
+	if err := (&encoder{to: &buffer}).encode(v); err != nil {
 		return nil, locateError(v.Elem(), err)
 	}
 	return buffer.Take(), nil

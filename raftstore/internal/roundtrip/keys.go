@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
@@ -15,24 +13,6 @@ import (
 
 // This file converts between the keys of maps and the steps of a path. Links are stored, so these spellings cannot
 // change.
-
-// mapEntry is an entry of either kind of map.
-type mapEntry struct {
-	text       string // the step to it; see stepTo
-	key, value reflect.Value
-}
-
-// sortedEntries returns the entries of a map in the order of its JSON, which is the same on every node.
-func sortedEntries(m reflect.Value) []mapEntry {
-	entries := make([]mapEntry, 0, anymap.Len(m))
-	for key, value := range anymap.All(m) {
-		entries = append(entries, mapEntry{stepTo(m, key), key, value})
-	}
-	if !anymap.IsOrdered(m.Type()) {
-		slices.SortFunc(entries, func(a, b mapEntry) int { return strings.Compare(a.text, b.text) })
-	}
-	return entries
-}
 
 // keyText returns the key of a Go map as it appears in JSON, without quotes.
 func keyText(key reflect.Value) string {

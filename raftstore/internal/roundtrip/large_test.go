@@ -49,7 +49,7 @@ func TestLargeValuesAreWrittenExactlyAsByMarshal(t *testing.T) {
 	for i, v := range []any{floats, &state{inner: in, Any: []any{nil, in, &clash{inner: in}, addresses, numbers,
 		make([]byte, 2*pieceSize), many(func(i int) byPointer { return byPointer{i} }), heap{make([]*job, 2*largeValueParts)}}}} {
 		var b Buffer
-		err := encode(&b, reflect.ValueOf(&v), nil)
+		err := (&encoder{to: &b}).encode(reflect.ValueOf(&v))
 		want, wantErr := json.Marshal(v)
 		if got := b.Take(); !bytes.Equal(got, want) || (err == nil) != (wantErr == nil) {
 			t.Errorf("value %d: got %d bytes (%v), want the %d bytes of Marshal (%v)", i, len(got), err, len(want), wantErr)

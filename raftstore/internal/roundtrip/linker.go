@@ -18,7 +18,7 @@ type linker struct {
 	shared map[uintptr]*overlap
 	parts  map[*typeInfo]bool // the types that are not walkable, and whose values may need a link
 
-	repairs []Link   // for zones and bytes
+	repairs []Link   // the links for zones and bytes
 	regions []region // the references that need a link
 	warning error    // see comparison.warning
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Through package anymap, the rest of this package treats an ordered.Map like a Go map. Its JSON is different, though:
-// an array of entries with the members Key and Value. This file has the code that depends on that.
+// an array of entries with the members Key and Value. This file has the code that must tell the two apart.
 
 // orderedEntries writes an ordered map that is not nil.
 func (e *encoder) orderedEntries(m reflect.Value, info *typeInfo) {
@@ -41,7 +41,7 @@ func (e *encoder) orderedEntries(m reflect.Value, info *typeInfo) {
 func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
 	t := anymap.JSONType(m.Type()).Elem()
 	fast, options := infoOf(t).fastDecoder(), CodecFor(t).options
-	return DecodeOrderedMap(d, m, func(entry reflect.Value) error { return decodeEntry(d, entry, fast, options) })
+	return DecodeOrderedMap(d, m, func(entry reflect.Value) error { return decodeEntry(d, ",", entry, fast, options) })
 }
 
 // DecodeOrderedMap is like the UnmarshalJSON of the ordered map m, but calls decode to read one entry at a time from d.
@@ -67,12 +67,12 @@ func DecodeOrderedMap(d *jsontext.Decoder, m reflect.Value, decode func(entry re
 	return err
 }
 
-// decodeEntry decodes the next entry of an ordered map. It tries fast, which may be nil, only on what d has already
-// buffered, so a large entry is still streamed.
-func decodeEntry(d *jsontext.Decoder, entry reflect.Value, fast *fastCodec, options jsonv2.Options) error {
+// decodeEntry decodes the next entry of an ordered map, or value of a Go map, which may follow a separator. It tries fast, which may be
+// nil, only on what d has already buffered. So a large entry is still streamed, and a number may be cut off.
+func decodeEntry(d *jsontext.Decoder, separator string, entry reflect.Value, fast *fastCodec, options jsonv2.Options) error {
 	if fast != nil {
-		buffered, _ := skip(d.UnreadBuffer(), ",")
-		if _, ok := fast.decode(buffered, entry); ok {
+		buffered, _ := skip(d.UnreadBuffer(), separator)
+		if rest, ok := fast.decode(buffered, entry); ok && (hasPrefix(rest, ",") || hasPrefix(rest, "}") || hasPrefix(rest, "]")) {
 			_, err := d.ReadValue() // skip what fast has decoded
 			return err
 		}

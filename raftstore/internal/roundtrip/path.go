@@ -57,20 +57,43 @@ func lossAt(at path, format string, args ...any) error {
 	return &lossError{slices.Clone(at), fmt.Sprintf(format, args...)}
 }
 
+// Marshal is json.Marshal for a value that is not stored. Its error names the part of v that cannot be encoded.
+func Marshal(v any) ([]byte, error) {
+	data, err := json.Marshal(v)
+	if err != nil {
+		if at, _, inner := locate(reflect.ValueOf(v), err, encodeAlone); len(at) > 0 {
+			err = fmt.Errorf("%v: %w", at, inner)
+		}
+	}
+	return data, err
+}
+
 // locateError turns an error of encoding/json into a lossError. Its path leads to the innermost part of v that cannot
 // be encoded and decoded on its own.
 func locateError(v reflect.Value, err error) error {
+	at, v, err := locate(v, err, roundTripAlone)
+	if v.Kind() == reflect.Interface && v.NumMethod() > 0 {
+		return lossAt(at, "is an interface (%v), which JSON cannot decode: store a concrete type, such as a string", v.Type())
+	}
+	return lossAt(at, "cannot be stored as JSON: %v", err)
+}
+
+// locate returns the innermost part of v for which try fails, with its path and its error. err is the error of v itself.
+func locate(v reflect.Value, err error, try func(reflect.Value) error) (at path, _ reflect.Value, _ error) {
 	const maxPathLength = 32 // v may have a cycle
-	var at path
 	visited := map[uintptr]bool{}
 	for found := true; found && len(at) < maxPathLength; {
-		for v.Kind() == reflect.Pointer && !v.IsNil() && !visited[v.Pointer()] {
-			visited[v.Pointer()] = true
+		for {
+			if v.Kind() == reflect.Pointer && !v.IsNil() && !visited[v.Pointer()] {
+				visited[v.Pointer()] = true
+			} else if v.Kind() != reflect.Interface || encodeAlone(v) == nil { // if only decoding fails, the interface is the cause
+				break
+			}
 			v = v.Elem()
 		}
 		found = false
 		for step, part := range parts(anymap.Addressable(v)) {
-			if partErr := roundTripAlone(part); partErr != nil {
+			if partErr := try(part); partErr != nil {
 				at = append(at, step)
 				v, err = part, partErr
 				found = true
@@ -78,10 +101,13 @@ func locateError(v reflect.Value, err error) error {
 			}
 		}
 	}
-	if v.Kind() == reflect.Interface && v.NumMethod() > 0 {
-		return lossAt(at, "is an interface (%v), which JSON cannot decode: store a concrete type, such as a string", v.Type())
-	}
-	return lossAt(at, "cannot be stored as JSON: %v", err)
+	return at, v, err
+}
+
+// encodeAlone returns the error from encoding v as a document of its own.
+func encodeAlone(v reflect.Value) error {
+	_, err := json.Marshal(anymap.Addressable(v).Addr().Interface())
+	return err
 }
 
 // roundTripAlone returns the error from encoding v as a document of its own, or from decoding that.

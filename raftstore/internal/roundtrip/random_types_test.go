@@ -19,7 +19,7 @@ import (
 	"uuid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
@@ -314,7 +314,7 @@ func (p *portrait) add(v reflect.Value) {
 
 // forRandomValues calls check with pointers to values, and wants it to return true for at least a tenth of them.
 func forRandomValues(t *testing.T, check func(c Codec, v any, warned *bool) (fast bool, err error)) {
-	seeds, fastOnes := slow.Sample(500, 4000), 0
+	seeds, fastOnes := testutil.Sample(500, 4000), 0
 	for seed := range seeds {
 		g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), made: map[reflect.Type][]reflect.Value{}}
 		v := g.newValue(g.newStruct(3), 0)

@@ -42,8 +42,8 @@ func (w *stateWriter) Write(p []byte) (int, error) {
 }
 
 // encode writes the state that the pointer state refers to. links may be nil.
-func (w *stateWriter) encode(state reflect.Value, links *linker) error {
-	err := encode(w, state, links)
+func (w *stateWriter) encode(state reflect.Value, links *linker, sorted sortedMap) error {
+	err := (&encoder{to: w, links: links, sorted: sorted}).encode(state)
 	if err != nil && w.err == nil && !IsLoss(err) {
 		return locateError(state.Elem(), err)
 	}
@@ -63,7 +63,7 @@ func (c Codec) WriteState(to io.Writer, v any) (_ Notes, err error) {
 	if !survives {
 		return c.writeAndCompare(to, state)
 	}
-	if err := (&stateWriter{to: to}).encode(state, links); err != nil {
+	if err := (&stateWriter{to: to}).encode(state, links, scan.largest); err != nil {
 		return Notes{}, err
 	}
 	if _, err := to.Write(nil); err != nil {
@@ -89,7 +89,7 @@ type trial struct {
 // try encodes source, and compares the decoded copy with original. It only makes empty writes to to.
 func (c Codec) try(to io.Writer, source, original reflect.Value) (t trial, err error) {
 	w := &stateWriter{to: to, kept: new(Buffer)}
-	if err := w.encode(source, nil); err != nil {
+	if err := w.encode(source, nil, sortedMap{}); err != nil {
 		return t, err
 	}
 	if t.data = w.kept.Take(); ExceedsDepth(t.data, maxStateDepth) {

@@ -32,7 +32,7 @@ const (
 )
 
 // stateScanner proves that a state survives JSON with the links that a linker will find, without a decoded copy of the
-// whole state. Small parts whose types are not walkable are encoded and compared one by one. It takes Go maps in any
+// whole state. Small parts whose types are not walkable are encoded and compared one by one. It may take Go maps in any
 // order, and keeps no paths.
 //
 // Its methods return true only if the value is certain to survive. They give up at large parts, and at anything that
@@ -44,16 +44,17 @@ type stateScanner struct {
 	parts   map[*typeInfo]bool // see linker.parts
 	empty   map[string]Empty   // see comparison.empty
 	depth   int
-	offsets bool // see Notes.Offsets
-	repairs int  // the number of links for zones and bytes
+	offsets bool      // see Notes.Offsets
+	largest sortedMap // only one map is kept, to bound the memory
+	repairs int       // the number of links for zones and bytes
 	// to gets an empty write after each valuesPerWrite values; see WriteState.
 	to     io.Writer
 	values int
 
-	scanned map[reference]*[bitsPerPage / 64]uint64 // for pointer: a bit for each address and type
-	skips   int                                     // likewise
-	text    []byte                                  // for textSurvives
-	decoded map[*typeInfo]reflect.Value             // likewise
+	scanned map[reference]*[bitsPerPage / 64]uint64 // the targets that pointer may skip: a bit for each address and type
+	skips   int                                     // how many targets pointer has skipped
+	text    []byte                                  // a buffer that textSurvives reuses
+	decoded map[*typeInfo]reflect.Value             // for each type, a value into which textSurvives decodes
 }
 
 const valuesPerWrite, bitsPerPage = 512, 4096
@@ -254,6 +255,9 @@ func (s *stateScanner) elements(list reflect.Value, info *typeInfo, byValue bool
 // entries is value for either kind of map.
 func (s *stateScanner) entries(m reflect.Value, info *typeInfo) bool {
 	s.record(m, info)
+	if m.Kind() == reflect.Map && m.Len() >= manyEntries {
+		return s.inOrder(m, info)
+	}
 	if m.Kind() == reflect.Map {
 		return anymap.Scan(m, func(key, value reflect.Value) bool {
 			return s.keySurvives(key, info.key()) && s.value(value, info.elem(), viaCopy)
@@ -264,6 +268,27 @@ func (s *stateScanner) entries(m reflect.Value, info *typeInfo) bool {
 	return anymap.Scan(m, func(key, value reflect.Value) bool {
 		return s.orderedKey(m, key, info.key()) && s.value(value, info.elem(), viaPointer)
 	})
+}
+
+// inOrder is entries for a large Go map.
+func (s *stateScanner) inOrder(m reflect.Value, info *typeInfo) bool {
+	entries := s.largest.entriesOf(m)
+	if len(entries) > len(s.largest.entries) {
+		s.largest = sortedMap{m.Pointer(), entries}
+	}
+	key, value := reflect.New(m.Type().Key()).Elem(), reflect.New(m.Type().Elem()).Elem()
+	for _, e := range entries {
+		if key.Kind() == reflect.String {
+			key.SetString(e.text) // e.key lies elsewhere in memory
+		} else {
+			key.Set(e.key)
+		}
+		value.Set(e.value)
+		if !s.keySurvives(key, info.key()) || !s.value(value, info.elem(), viaCopy) {
+			return false
+		}
+	}
+	return true
 }
 
 // keySurvives reports whether the key of a Go map survives without a link.

@@ -86,7 +86,7 @@ func (s outdatedSearch) in(client, own *Type, path string) string {
 	own = own.target()
 	for _, embedded := range own.Embedded {
 		// The members of an embedded struct are also those of the struct around it, apart from that struct's own.
-		part := &Type{Kind: client.Kind, Members: slices.DeleteFunc(slices.Clone(client.Members), func(m *Member) bool {
+		part := &Type{Kind: client.Kind, Elem: client.Elem, Members: slices.DeleteFunc(slices.Clone(client.Members), func(m *Member) bool {
 			return findJSONMember(own.Members, m.Name) != nil && findJSONMember(embedded.Type.target().Members, m.Name) == nil
 		})}
 		found = cmp.Or(found, s.inConversionsTo(embedded.Type.Type, part, path), s.inConversionsTo(embedded.Type.target(), part, path))

@@ -234,3 +234,14 @@ func TestAClientsSchemaMayHavePartsThatItsKindsLack(t *testing.T) {
 		assert.Equal(t, "what is outdated in "+types, FindOutdated(client, service), "")
 	}
 }
+
+func TestAClientMayHaveTwoPointersWhereTheServiceEmbedsAConvertedStruct(t *testing.T) {
+	type (
+		name  struct{ Name string }
+		title struct{ Title string }
+	)
+	route := reflect.TypeFor[struct{ title }]()
+	conversions := []Conversion{{From: reflect.TypeFor[name](), To: reflect.TypeFor[title]()}}
+	assert.Equal(t, "a current client", outdatedPath(route, reflect.TypeFor[**title](), route, conversions), "")
+	assert.Equal(t, "an outdated client", outdatedPath(route, reflect.TypeFor[**name](), route, conversions), "result.Name")
+}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -86,7 +86,7 @@ func listOf(v reflect.Value) any {
 }
 
 func TestSkippingReleasesGivesTheSameDataOrIsNoticed(t *testing.T) {
-	for seed := range *cases / slow.Sample(15, 5) {
+	for seed := range *cases / testutil.Sample(15, 5) {
 		h := dice{Rand: rand.New(rand.NewPCG(uint64(seed), 4))}.history(6)
 		all := h.conversions()
 		for i, e := range h {

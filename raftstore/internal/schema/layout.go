@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// layout returns a hash of the whole structure of t, which ignores the names of types and the order of members. Two
+// layout returns a hash of the structure of t, which ignores the names of types and the order of members. Two
 // types with the same layout cannot be told apart by their data.
 func (t *Type) layout() string {
 	t.hashOnce.Do(func() { t.hash = t.hashLayout() })

@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -84,14 +85,13 @@ func interruptions(steps, nodes int) (all []interruption) {
 }
 
 func TestAChangeOfMembersCanBeFinishedAfterACrashAtAnyStep(t *testing.T) {
-	slow.Require(t)
-	for voters := 2; voters <= 5; voters++ {
-		interruptChanges(t, voters, 1)
+	for _, voters := range testutil.Sample([]int{4}, []int{2, 3, 4, 5}) {
+		every := 1
+		if voters > 3 && os.Getenv("ALL_CHANGES") == "" { // the number of cases doubles with each voter
+			every = testutil.Sample(200, 7)
+		}
+		interruptChanges(t, voters, every)
 	}
-}
-
-func TestAChangeOfMembersCanBeFinishedAfterASampleOfCrashes(t *testing.T) {
-	interruptChanges(t, 4, slow.Sample(200, 80))
 }
 
 // interruptChanges tries one in every few interruptions of each kind of change, and always those after which only its subject knows of it.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 )
 
@@ -67,7 +67,7 @@ func TestASwitchOfDataFormatsSurvivesAFaultAtEachStep(t *testing.T) {
 		for i, fault := range []string{"kill", "power", "full-disk", "new-disk"} {
 			t.Run(fmt.Sprint(fault, " at step ", step), func(t *testing.T) {
 				if i != step%4 { // the sample has each fault and each step
-					slow.Require(t)
+					testutil.Slow(t)
 				}
 				switchAfterFullStop(t, uint64(step+i), func(p *program) {
 					ctx, cancel := p.WithTimeout(10 * time.Second)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // The nodes of the sweep are the leader L, the other voters A and B, and the non-voter N. A link is named after its ends.
@@ -38,7 +38,7 @@ func TestVotersServeWhicheverLinksAreBroken(t *testing.T) {
 		all = append(all, broken)
 	}
 	for name, fault := range linkFaults {
-		for _, broken := range slow.Sample([][]string{{"LA", "BN"}}, all) {
+		for _, broken := range testutil.Sample([][]string{{"LA", "BN"}}, all) {
 			t.Run(name+"="+strings.Join(broken, ","), func(t *testing.T) {
 				t.Parallel()
 				breakLinks(t, broken, fault)

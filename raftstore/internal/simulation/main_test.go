@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -14,5 +14,5 @@ func TestMain(m *testing.M) {
 }
 
 func TestSimulation(t *testing.T) {
-	sim.RunSeeds(t, slow.Sample(1, 8), slow.Sample(4, 8), withAnySettings)
+	sim.RunSeeds(t, testutil.Sample(1, 8), testutil.Sample(4, 8), withAnySettings)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -46,7 +46,7 @@ func (p *program) mistakenRecovery(inj sim.Injection) {
 func TestOneClusterRemainsAfterAnOperatorsMistake(t *testing.T) {
 	for _, mistake := range []string{"emptied", "old-nodes", "sole-founder", "mistaken-recovery"} {
 		scenario(t, mistake, func(w *sim.World) {
-			for _, victim := range []func() *sim.Host{w.LeadingHost, w.Follower}[:slow.Sample(1, 2)] {
+			for _, victim := range []func() *sim.Host{w.LeadingHost, w.Follower}[:testutil.Sample(1, 2)] {
 				w.Inject(mistake, victim(), time.Second)
 				w.AwaitHealthy()
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -64,7 +64,7 @@ func (p *program) rollOut(inj sim.Injection) {
 func TestAReleaseIsRolledOutAndBackDuringFaults(t *testing.T) {
 	sim.Run(t, 1, sim.DefaultHardware, withShortLog, func(w *sim.World) {
 		w.AwaitHealthy()
-		for _, fault := range slow.Sample([]string{"power"}, []string{"snapshot", "power", "restore"}) {
+		for _, fault := range testutil.Sample([]string{"power"}, []string{"snapshot", "power", "restore"}) {
 			var procedure sync.WaitGroup
 			procedure.Go(func() { w.Inject("rollout", w.LeadingHost(), time.Second) })
 			w.Sleep(1500 * time.Millisecond)

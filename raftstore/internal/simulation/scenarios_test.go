@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
@@ -30,7 +30,7 @@ func scenario(t *testing.T, name string, script func(w *sim.World)) {
 // The faults last long enough for the kernel's and raft's pauses to grow to ten seconds or more.
 func TestAllNodesServeSoonAfterALongFault(t *testing.T) {
 	faults := []string{"switch", "power", "full-disk", "new-disk"}
-	for _, fault := range slow.Sample(faults[:2], faults) {
+	for _, fault := range testutil.Sample(faults[:2], faults) {
 		scenario(t, fault, func(w *sim.World) {
 			w.Inject(fault, w.Follower(), 27*time.Second)
 			w.CheckServing(sim.ServeTimeout, w.Hosts()...)
@@ -86,7 +86,7 @@ func handOver(w *sim.World, to *sim.Host) {
 
 // Few random trials corrupt the part of a log that a node still needs.
 func TestANodeRefusesALogWithACorruptSector(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	scenario(t, "bad-sector", func(w *sim.World) {
 		for range 12 {
 			w.Sleep(time.Second)
@@ -125,7 +125,7 @@ func TestAFaultDuringATruncationLosesNoData(t *testing.T) {
 
 func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
 	scenario(t, "unwritten", func(w *sim.World) {
-		for range slow.Sample(1, 2) {
+		for range testutil.Sample(1, 2) {
 			w.Inject("unwritten", w.LeadingHost(), 0)
 			w.AwaitHealthy()
 		}
@@ -134,7 +134,7 @@ func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
 
 // Only a full entry is appended before the previous one is committed, so the leader is flooded while its syncs fail.
 func TestAFailedPendingWriteLeavesNoGapInTheLog(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	scenario(t, "flood", func(w *sim.World) {
 		for range 40 {
 			leader := w.LeadingHost()
@@ -149,7 +149,7 @@ func TestAFailedPendingWriteLeavesNoGapInTheLog(t *testing.T) {
 }
 
 func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
-	for seed := range slow.Sample[uint64](2, 4) {
+	for seed := range testutil.Sample[uint64](2, 4) {
 		sim.Run(t, seed, sim.DefaultHardware, withDefaults, func(w *sim.World) {
 			w.AwaitHealthy()
 			w.Inject("missed-change", w.Follower(), 0)

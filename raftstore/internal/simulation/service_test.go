@@ -19,7 +19,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
@@ -29,7 +29,7 @@ import (
 )
 
 // This file simulates a whole service: clients call it over HTTP, and it delivers a message for each order, unless an operator
-// drops that. From time to time, the nodes' memory is full.
+// drops that. From time to time, the nodes' memory is full, or an operator has switched the orders off.
 
 type shop struct {
 	Orders  ordered.Map[int64, order] // by request
@@ -82,6 +82,7 @@ type outside struct {
 	requests atomic.Int64
 	ending   atomic.Bool
 	refusals atomic.Int64 // responses that say that the memory is full
+	disabled atomic.Int64 // responses that say that the kind is off
 
 	mu        sync.Mutex
 	rng       *rand.Rand
@@ -126,6 +127,9 @@ func (o *outside) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.Contains(w.Body.String(), raftstore.ErrMemoryFull.Error()) {
 		o.refusals.Add(1)
 	}
+	if strings.Contains(w.Body.String(), raftstore.ErrKindDisabled.Error()) {
+		o.disabled.Add(1)
+	}
 	if o.roll(4) == 0 {
 		retry.Sleep(r.Context(), time.Duration(o.roll(3000))*time.Millisecond)
 		w.Body.Truncate(o.roll(w.Body.Len()))
@@ -153,9 +157,21 @@ func (o *outside) work(ctx context.Context, node *raftstore.Node[shop]) error {
 	defer clients.Wait()
 	clients.Go(func() { o.order(ctx, client) })
 	clients.Go(func() { o.watch(ctx, client) })
+	clients.Go(func() { o.switchOrders(ctx, node) })
 	c := &courier{outside: o, node: node, epoch: map[string]*progress{}}
 	clients.Go(func() { _ = node.RunWhileLeader(ctx, c.lead) }) // it ends for the same reasons as Run
 	return mail.Run(ctx, node, c.deliver, backoff)
+}
+
+// switchOrders switches the orders off for a moment now and then. It begins each round by switching them on, because a node may have
+// died in between, or a restore may have switched them off.
+func (o *outside) switchOrders(ctx context.Context, node *raftstore.Node[shop]) {
+	for retry.Sleep(ctx, time.Duration(o.roll(2000))*time.Millisecond) {
+		_ = node.EnableKind(ctx, "place") // after a fault, the next round repeats it
+		if !o.ending.Load() && o.roll(10) == 0 {
+			_ = node.DisableKind(ctx, "place")
+		}
+	}
 }
 
 func (o *outside) order(ctx context.Context, client *remote.Client) {
@@ -235,11 +251,30 @@ func (o *outside) invariant(s *shop) error {
 	return o.broken
 }
 
+// checkCoverage returns an error until the clients and the operator have met each case. They go on until then, because the faults
+// may have kept them from it. It requires o.mu.
+func (o *outside) checkCoverage() error {
+	switch {
+	case o.events == 0 || !slices.Contains(slices.Collect(maps.Values(o.outcomes)), nil):
+		return errors.New("the clients have achieved nothing")
+	case o.refusals.Load() == 0:
+		return errors.New("no order was refused for lack of memory")
+	case o.disabled.Load() == 0:
+		return errors.New("no order was refused while the orders were off")
+	}
+	for _, phase := range []string{waiting, underWay, pausing} {
+		if o.drops[phase] == 0 {
+			return fmt.Errorf("no message was dropped while it was %s", phase)
+		}
+	}
+	return nil
+}
+
 func (o *outside) settled(s *shop) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.events == 0 || !slices.Contains(slices.Collect(maps.Values(o.outcomes)), nil) {
-		return errors.New("the clients have achieved nothing")
+	if err := o.checkCoverage(); err != nil {
+		return err
 	}
 	o.ending.Store(true)
 	for request, placed := range s.Orders.All() {
@@ -263,7 +298,7 @@ func (o *outside) settled(s *shop) error {
 var serviceRuns = flag.Int("service.runs", 1, "runs of the service's simulation, with and without the loss of data")
 
 func TestAServiceKeepsItsPromises(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	drops := map[string]int{}
 	for i, lossless := range []bool{true, false} {
 		o := new(outside)
@@ -279,12 +314,6 @@ func TestAServiceKeepsItsPromises(t *testing.T) {
 			Generate: o.generate, Worker: o.work, Invariant: o.invariant, Eventually: o.settled, BeforeResume: o.review,
 		})
 		assert.Equal(t, "whether the last run has paused the cluster", o.reviews > 0, !lossless)
-		assert.Equal(t, "whether it has refused orders for lack of memory", o.refusals.Load() > 0, true)
 	}
 	t.Log("dropped messages:", drops)
-	for _, phase := range []string{waiting, underWay, pausing} {
-		if drops[phase] == 0 {
-			t.Errorf("no message was dropped while it was %s, want at least one", phase)
-		}
-	}
 }

@@ -391,6 +391,11 @@ func (c *compiled[I]) start(p *sim.Process, cfg raftstore.Config, deliver delive
 	}
 	go c.charges.Run(p.Ctx, node, deliver, outbox.Options{})
 	go node.RunWhileLeader(p.Ctx, func(ctx context.Context, _ uint64) error { // the operator resumes after each recovery
+		for _, kind := range node.Status().DisabledKinds { // a rescue has switched the purchases off
+			for node.EnableKind(ctx, kind) != nil && ctx.Err() == nil {
+				retry.Sleep(ctx, 100*time.Millisecond)
+			}
+		}
 		for node.Status().Pause != "" && retry.Sleep(ctx, time.Second) {
 			_ = node.Resume(ctx, node.Status().Pause) // the loop checks the result
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
@@ -206,7 +206,7 @@ func TestTheClusterServesOnceTheOnlyExactNodeStopsLosingTheLeadership(t *testing
 		s.Sleep(30 * time.Second)
 		setLinks(0, 0)
 	}
-	for seed := range uint64(slow.Sample(2, 8)) { // by luck, the node sometimes does keep the leadership
+	for seed := range uint64(testutil.Sample(2, 8)) { // by luck, the node sometimes does keep the leadership
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			runStopScenario(t, seed, func(s stopScenario) { script(s, seed%2 == 1) })
 		})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -19,9 +19,9 @@ import (
 // of an override, a restore or a recovery, no acknowledged command may change, and no effect may get a second ID. All nodes must end
 // with one state. Every fourth seed instead runs several builds side by side, under all faults of the simulator.
 func TestUpgrades(t *testing.T) {
-	sim.ForSeeds(t, slow.Sample(1, 10), func(t *testing.T, seed uint64) {
+	sim.ForSeeds(t, testutil.Sample(1, 10), func(t *testing.T, seed uint64) {
 		if seed%4 == 0 {
-			sim.Trial{Seed: seed, Rounds: slow.Sample(2, 5), PersistentRounds: slow.Sample(2, 4), NoDataLoss: true}.Run(t, newMixedBuilds)
+			sim.Trial{Seed: seed, Rounds: testutil.Sample(2, 5), PersistentRounds: testutil.Sample(2, 4), NoDataLoss: true}.Run(t, newMixedBuilds)
 			return
 		}
 		hardware := sim.DefaultHardware
@@ -36,7 +36,7 @@ func TestUpgrades(t *testing.T) {
 		sim.Run(t, seed, hardware, program, func(w *sim.World) {
 			b.rest()
 			rng := w.NewRNG("upgrades")
-			for i := 1; i <= slow.Sample(4, 6) && !w.Failed(); i++ {
+			for i := 1; i <= testutil.Sample(4, 6) && !w.Failed(); i++ {
 				w.Logf("round %d", i)
 				operator{b, rng.Fork(), rng.OneIn(3)}.upgradeOnce()
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -91,7 +91,7 @@ func (p *program) follow(ctx context.Context, process *sim.Process, at cursor, w
 
 func TestNoWatcherIsMisledByARecovery(t *testing.T) {
 	scenario(t, "recovery", func(w *sim.World) {
-		for range slow.Sample(1, 3) {
+		for range testutil.Sample(1, 3) {
 			w.Inject("recovery", w.Follower(), 3*time.Second)
 			w.AwaitHealthy()
 			w.Sleep(3 * time.Second)

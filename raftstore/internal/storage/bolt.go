@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
 )
 
 // bbolt holds three things: the stable store, the log if its kind is Bolt, and raft-wal's list of segments. This file
@@ -35,11 +34,11 @@ func newBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
 // readBolt verifies the structure of a file, and opens it read-only. It returns nil and no error if the file is missing
 // or has never been used.
 func readBolt(path string) (*boltStore, error) {
-	transaction, err := boltcheck.Transaction(path)
-	if err = cmp.Or(boltcheck.File(path), err); err != nil {
+	transaction, err := durable.BoltTransaction(path)
+	if err = cmp.Or(durable.CheckBoltFile(path), err); err != nil {
 		return nil, damage(path, "the file", err)
 	}
-	if transaction < boltcheck.FirstTransaction {
+	if transaction < durable.FirstBoltTransaction {
 		return nil, nil
 	}
 	b := &boltStore{committer: boltCommitter{path: path}}
@@ -47,7 +46,7 @@ func readBolt(path string) (*boltStore, error) {
 		return nil, damage(path, "the file", err)
 	}
 	// A read panics if its bucket is missing. Opening the file for writing would add an empty one.
-	err = boltcheck.Recover(func() error {
+	err = durable.RecoverBolt(func() error {
 		_, _ = b.Get(voteKey)
 		_, _ = b.FirstIndex()
 		return nil
@@ -135,7 +134,7 @@ func (c *boltCommitter) run(commit func() error) error {
 	if err := c.ensureSynced(); err != nil {
 		return err
 	}
-	err := durable.Delegate(func() error { return boltcheck.Recover(commit) }, c.path)
+	err := durable.Delegate(func() error { return durable.RecoverBolt(commit) }, c.path)
 	if err != nil {
 		c.synced = false
 		_ = c.ensureSynced() // the next transaction tries again

@@ -12,14 +12,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // Whatever happens to the pages of a log, the node starts with all entries, or says what is damaged.
 func TestDamagedPagesNeitherEndNorBlockTheProcess(t *testing.T) {
-	d, err := OpenDir(filepath.Join(fastDir(t), "n1"), "n1", &crypt.Keyring{})
+	d, err := OpenDir(filepath.Join(fastDir(t), "n1"), "n1", &Keyring{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func init() { memoryDir = "/dev/shm" }
@@ -39,7 +39,7 @@ func TestAFailedWriteAtStartupIsNotDamage(t *testing.T) {
 		return
 	}
 	for _, kind := range []LogKind{WAL, Bolt} {
-		for calls, failed := 0, true; failed; calls += slow.Sample(3, 1) {
+		for calls, failed := 0, true; failed; calls += testutil.Sample(3, 1) {
 			failed = false
 			t.Run(fmt.Sprint(kind, "/", calls), func(t *testing.T) {
 				dir := fastDir(t)

@@ -12,8 +12,7 @@ import (
 	"syscall"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -31,14 +30,14 @@ const RestoreFilePattern = "restore-*.tmp"
 type Dir struct {
 	Path    string
 	lock    *os.File
-	Keys    *crypt.Keyring
+	Keys    *Keyring
 	Retrier Retrier
 
 	presence *presenceChecker // nil during startup and in offline tools
 
 	// updateMu serializes updates, and is held while node.json is written. It is separate from mu, so that readers
 	// don't wait for the disk.
-	updateMu    longlock.Mutex
+	updateMu    syncutil.Mutex
 	writeFailed bool       // the last write failed, but may have replaced the file all the same; guarded by updateMu
 	mu          sync.Mutex // guards meta once the node runs
 	meta        NodeInfo   // changes only after the new content is durable
@@ -47,7 +46,7 @@ type Dir struct {
 // OpenDir locks the data directory of the node id, and reads its node.json. It creates both if necessary, and completes
 // an interrupted repair. Offline tools pass an empty id, which accepts any node's directory, but requires that it
 // exists and that no repair is under way.
-func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
+func OpenDir(path, id string, keys *Keyring) (*Dir, error) {
 	durable.Access(path)
 	if id != "" {
 		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -60,10 +59,10 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	}
 	d := &Dir{Path: path, lock: lock, Keys: keys}
 	// An interrupted restore leaves a copy of the whole state behind, secrets included.
-	leftovers, _ := filepath.Glob(filepath.Join(path, RestoreFilePattern))
-	for _, file := range leftovers {
-		if filepath.Base(file) != serviceHistoryFile { // its name matches the pattern too
-			_ = os.Remove(file) // harmless if it stays
+	leftovers, _ := fs.Glob(os.DirFS(path), RestoreFilePattern) // filepath.Glob would take path for a pattern too
+	for _, name := range leftovers {
+		if name != serviceHistoryFile { // it matches the pattern too
+			_ = os.Remove(filepath.Join(path, name)) // harmless if it stays
 		}
 	}
 	if err = d.loadMeta(id); err == nil {
@@ -93,11 +92,22 @@ func lockDir(path string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: data directory: %w", err)
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := tryLock(f); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("%w: %s", errs.ErrLocked, path)
+		return nil, fmt.Errorf("%w: %s", err, path)
 	}
 	return f, nil
+}
+
+// tryLock takes the exclusive lock of f without waiting. It returns errs.ErrLocked only if the lock is taken.
+func tryLock(f *os.File) error {
+	switch err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
+	case errors.Is(err, syscall.EWOULDBLOCK):
+		return errs.ErrLocked
+	case err != nil: // such as ENOLCK, on a network file system
+		return fmt.Errorf("raftstore: cannot lock the data directory: %w", err)
+	}
+	return nil
 }
 
 // Close releases the directory's lock. It unlocks explicitly, because a child process that is just being started holds
@@ -172,12 +182,14 @@ func (d *Dir) loadMeta(id string) error {
 		return damage(filepath.Join(d.Path, metaFile), "the file", err)
 	}
 	d.meta = meta
-	if d.meta.Format < 1 || d.meta.Format > latestFormat {
-		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, latestFormat)
-	}
-	if id != "" && d.meta.NodeID != id {
+	knownFormat := d.meta.Format >= 1 && d.meta.Format <= latestFormat
+	// The ID comes first, because a repair ignores every other error. An unknown format may not have the field.
+	if id != "" && d.meta.NodeID != id && (knownFormat || d.meta.NodeID != "") {
 		return fmt.Errorf("%w: %s holds the data of node %q, not %q; check the node id and the path",
 			errs.ErrWrongNode, d.Path, d.meta.NodeID, id)
+	}
+	if !knownFormat {
+		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, latestFormat)
 	}
 	return nil
 }

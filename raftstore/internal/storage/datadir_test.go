@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -115,17 +115,44 @@ func TestOnlyTheFirstMissingFileIsReported(t *testing.T) {
 func TestAnUnreadableNodeInfoIsNoDamage(t *testing.T) {
 	dir := t.TempDir()
 	assert.NoError(t, os.Mkdir(filepath.Join(dir, metaFile), 0o700))
-	_, err := OpenDir(dir, "n1", &crypt.Keyring{})
+	_, err := OpenDir(dir, "n1", &Keyring{})
 	assert.ErrorIs(t, "opening the directory", err, syscall.EISDIR)
 }
 
 func TestANodeInfoWithoutAFormatIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	assert.NoError(t, os.WriteFile(filepath.Join(dir, metaFile), []byte(`{"node_id":"n1"}`), 0o600))
-	_, err := OpenDir(dir, "n1", &crypt.Keyring{})
+	_, err := OpenDir(dir, "n1", &Keyring{})
 	assert.ErrorIs(t, "opening the directory", err, errs.ErrWrongVersion)
 }
 
 func TestAnExhaustedQuotaIsAFullDisk(t *testing.T) {
 	assert.Equal(t, "whether the disk is full", isDiskFull(cannotUse("file", syscall.EDQUOT)), true)
+}
+
+func TestTheFilesOfARestoreAreDeletedWhateverTheDirectoryIsCalled(t *testing.T) {
+	parent := fastDir(t)
+	leftover := func(name string) string { return filepath.Join(parent, name, "restore-1.tmp") }
+	for _, name := range []string{"node[1]", "node1"} {
+		assert.NoError(t, os.Mkdir(filepath.Join(parent, name), 0o700))
+		assert.NoError(t, os.WriteFile(leftover(name), nil, 0o600))
+	}
+	d, err := OpenDir(filepath.Join(parent, "node[1]"), "n1", nil)
+	assert.NoError(t, err)
+	defer d.Close()
+	if _, err := os.Stat(leftover("node[1]")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the node's own file: got %v, want ErrNotExist", err)
+	}
+	if _, err := os.Stat(leftover("node1")); err != nil {
+		t.Errorf("the file of another node: %v", err)
+	}
+}
+
+func TestARepairRefusesTheDataOfAnotherNodeInALaterFormat(t *testing.T) {
+	dir := t.TempDir()
+	meta := fmt.Appendf(nil, `{"format":%d,"node_id":"n1"}`, latestFormat+1)
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, metaFile), meta, 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, votesFile), []byte("votes"), 0o600))
+	assert.ErrorIs(t, "the repair", SetAsideData(dir, "n2"), errs.ErrWrongNode)
+	assert.Equal(t, "whether the data is still in place", hasData(dir), true)
 }

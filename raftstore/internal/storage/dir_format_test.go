@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -20,7 +19,7 @@ func dirWithInfo(t *testing.T, info string) *Dir {
 	t.Helper()
 	path := t.TempDir()
 	assert.NoError(t, os.WriteFile(filepath.Join(path, metaFile), []byte(info), 0o600))
-	d, err := OpenDir(path, "n1", &crypt.Keyring{})
+	d, err := OpenDir(path, "n1", &Keyring{})
 	assert.NoError(t, err)
 	t.Cleanup(d.Close)
 	return d

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 )
 
 // faultyLog is a node's storage on a disk whose system calls can fail.
@@ -40,7 +39,7 @@ func (l *faultyLog) must(err error) {
 
 func (l *faultyLog) open() {
 	l.t.Helper()
-	dir, err := OpenDir(l.path, "n1", &crypt.Keyring{})
+	dir, err := OpenDir(l.path, "n1", &Keyring{})
 	l.must(err)
 	s, err := dir.openChecked(l.kind, slog.New(slog.DiscardHandler))
 	l.must(err)

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -33,7 +32,7 @@ func (c *ChecksumLog) LastIndex() (uint64, error) { return c.readIndex(c.LogStor
 
 // readIndex calls read, and reports its error or panic as damage.
 func (c *ChecksumLog) readIndex(read func() (uint64, error)) (index uint64, err error) {
-	if err = boltcheck.Recover(func() (err error) { index, err = read(); return err }); err != nil {
+	if err = durable.RecoverBolt(func() (err error) { index, err = read(); return err }); err != nil {
 		err = damage(c.path, "the log", err)
 	}
 	return index, err
@@ -85,7 +84,7 @@ func (c *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 func (c *ChecksumLog) read(index uint64, l *raft.Log) (absent bool, err error) {
 	durable.Access(c.path)
 	*l = raft.Log{} // raft-boltdb would keep the fields that it doesn't find, and decode into the old slices
-	err = boltcheck.Recover(func() error { return c.LogStore.GetLog(index, l) })
+	err = durable.RecoverBolt(func() error { return c.LogStore.GetLog(index, l) })
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, fs.ErrClosed):
 		first, _ := c.FirstIndex()

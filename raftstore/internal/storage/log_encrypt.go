@@ -5,7 +5,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -18,7 +17,7 @@ import (
 // the key. The entry's header is authenticated with the data, so the data cannot be moved to another index or term.
 type encryptedLog struct {
 	raft.LogStore
-	keys *crypt.Keyring
+	keys *Keyring
 	// needsReencryption is set once GetLog has read an entry that should be encrypted with the primary key, but is not.
 	// Startup reads the whole log, and then rewrites it if this is set; see Dir.reopenWritable.
 	needsReencryption atomic.Bool

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -50,13 +49,13 @@ func TestEncryptedEntriesStayInTheirPlace(t *testing.T) {
 	}
 }
 
-func logKeys(t *testing.T) *crypt.Keyring {
+func logKeys(t *testing.T) *Keyring {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(file, []byte(strings.Repeat("abcd", 10)+"abA=\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	keys, err := crypt.ReadKeys(file)
+	keys, err := ReadKeys(file)
 	if err != nil {
 		t.Fatal(err)
 	}

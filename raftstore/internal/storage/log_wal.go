@@ -203,7 +203,7 @@ type walSteps struct {
 }
 
 // awaitRotation waits until no rotation is running. Otherwise, the writer would wait for the disk on raft-wal's
-// sync.Mutex, which is held during a rotation. Package longlock explains why that must be avoided.
+// sync.Mutex, which is held during a rotation. Package syncutil explains why that must be avoided.
 func (s *walSteps) awaitRotation() {
 	if done := s.rotation.Load(); done != nil {
 		<-*done

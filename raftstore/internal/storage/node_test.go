@@ -19,8 +19,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -31,13 +30,13 @@ var quiet = slog.New(slog.DiscardHandler)
 func sampleAndAll(t *testing.T, sample int, test func(t *testing.T, sample int)) {
 	t.Run("sample", func(t *testing.T) { test(t, sample) })
 	t.Run("all", func(t *testing.T) {
-		slow.Require(t)
+		testutil.Slow(t)
 		test(t, 1)
 	})
 }
 
 // stride is the step of a sweep over system calls.
-func stride() int { return slow.Sample(2, 1) }
+func stride() int { return testutil.Sample(2, 1) }
 
 // memoryDir is a file system in memory, or "" if the system has none.
 var memoryDir string
@@ -66,10 +65,10 @@ func (d *Dir) openChecked(want LogKind, log *slog.Logger) (*LogFiles, error) {
 }
 
 // keyring has one key for each letter.
-func keyring(t *testing.T, letters string) *crypt.Keyring {
+func keyring(t *testing.T, letters string) *Keyring {
 	t.Helper()
 	if letters == "" {
-		return &crypt.Keyring{}
+		return &Keyring{}
 	}
 	var text []byte
 	for _, letter := range []byte(letters) {
@@ -77,7 +76,7 @@ func keyring(t *testing.T, letters string) *crypt.Keyring {
 	}
 	file := filepath.Join(fastDir(t), "keys")
 	assert.NoError(t, os.WriteFile(file, text, 0o600))
-	keys, err := crypt.ReadKeys(file)
+	keys, err := ReadKeys(file)
 	assert.NoError(t, err)
 	return keys
 }
@@ -99,7 +98,7 @@ type node struct {
 	t        *testing.T
 	path     func() string
 	kind     LogKind
-	keys     *crypt.Keyring
+	keys     *Keyring
 }
 
 // newMember returns a running node with a vote and entry 1.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -24,7 +23,7 @@ type OfflineStorage struct {
 // LogFiles.Check. keyFile may be empty, and logger may be nil.
 func OpenOffline(dataDir, keyFile string, logger *slog.Logger) (*OfflineStorage, error) {
 	logger = cmp.Or(logger, slog.Default())
-	keys, err := crypt.ReadKeys(keyFile)
+	keys, err := ReadKeys(keyFile)
 	if err != nil {
 		return nil, err
 	}

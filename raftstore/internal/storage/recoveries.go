@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -64,7 +63,7 @@ func (n NodeInfo) isStoppedByRecovery(lastIndex uint64) bool {
 // that the node knows of, and covers the others by recording that the cluster has served until now. It reports whether
 // there was a known recovery to void.
 func VoidRecoveries(path string) (voided bool, _ error) {
-	d, err := OpenDir(path, "", &crypt.Keyring{})
+	d, err := OpenDir(path, "", &Keyring{})
 	if err != nil {
 		return false, err
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 )
 
 func TestAStopHoldsUntilTheLogGrows(t *testing.T) {
@@ -31,14 +30,14 @@ func TestOnlyAValidRecoveryOfItsOwnClusterHasStoppedANode(t *testing.T) {
 
 func TestRevivingAClusterKeepsTheRecoveryThatItCameFrom(t *testing.T) {
 	path := t.TempDir()
-	d := assert.Must(OpenDir(path, "n1", &crypt.Keyring{}))
+	d := assert.Must(OpenDir(path, "n1", &Keyring{}))
 	assert.NoError(t, d.Update(func(info *NodeInfo) {
 		info.Cluster = "c"
 		info.SetRecoveries([]Recovery{{OldCluster: "predecessor"}, {OldCluster: "c"}})
 	}))
 	d.Close()
 	assert.Equal(t, "whether a recovery was voided", assert.Must(VoidRecoveries(path)), true)
-	d = assert.Must(OpenDir(path, "n1", &crypt.Keyring{}))
+	d = assert.Must(OpenDir(path, "n1", &Keyring{}))
 	defer d.Close()
 	list := d.Info().Recoveries()
 	assert.Equal(t, "whether the predecessor's recovery is void", list[0].Void, false)
@@ -46,7 +45,7 @@ func TestRevivingAClusterKeepsTheRecoveryThatItCameFrom(t *testing.T) {
 }
 
 func TestOnlyAMemberStartsWithoutWritingItsServiceHistory(t *testing.T) {
-	d := assert.Must(OpenDir(t.TempDir(), "n1", &crypt.Keyring{}))
+	d := assert.Must(OpenDir(t.TempDir(), "n1", &Keyring{}))
 	defer d.Close()
 	assert.NoError(t, os.Mkdir(filepath.Join(d.Path, serviceHistoryFile), 0o700))
 	_, err := d.openServiceHistory(0)
@@ -59,7 +58,7 @@ func TestOnlyAMemberStartsWithoutWritingItsServiceHistory(t *testing.T) {
 
 // Another process may own the directory by then.
 func TestAClosedServiceHistoryIsNotWritten(t *testing.T) {
-	d := assert.Must(OpenDir(t.TempDir(), "n1", &crypt.Keyring{}))
+	d := assert.Must(OpenDir(t.TempDir(), "n1", &Keyring{}))
 	defer d.Close()
 	d.presence = new(presenceChecker)
 	history, err := d.openServiceHistory(0)

@@ -15,7 +15,6 @@ import (
 	"syscall"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -73,7 +72,7 @@ func SetAsideData(path, id string) error {
 	if err != nil {
 		return err
 	}
-	d := &Dir{Path: path, lock: lock, Keys: &crypt.Keyring{}}
+	d := &Dir{Path: path, lock: lock, Keys: &Keyring{}}
 	defer d.Close()
 	// Any other error is ignored, because node.json may be the damaged file.
 	if err := d.loadMeta(id); errors.Is(err, errs.ErrWrongNode) {

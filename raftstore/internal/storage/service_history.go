@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 )
 
 // This file stores the periods in which a node's cluster was serving. Package membership compares them with the time of
@@ -58,7 +58,7 @@ type ServiceHistory struct {
 	Previous []ServicePeriod // as found at startup, oldest first
 
 	dir     *Dir
-	mu      longlock.Mutex // guards the fields below, and is held while the file is written
+	mu      syncutil.Mutex // guards the fields below, and is held while the file is written
 	file    recordFile[serviceRecord]
 	written *serviceRecord // what the file should contain; nil if that is not known
 	closed  bool

@@ -20,8 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
@@ -42,7 +41,7 @@ type SnapshotStore struct {
 	raft.SnapshotStore
 	dir         string
 	hook        Hook
-	keys        *crypt.Keyring
+	keys        *Keyring
 	staleKeyIDs []string // the IDs of the snapshots that are not encrypted with the primary key; set by check
 
 	// ReplaceAll means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
@@ -60,7 +59,7 @@ type SnapshotStore struct {
 	prepareDir func(format.Metadata) error // Dir.prepareForSnapshot
 
 	// namingMu serializes reserveID and refreshLatest, because a node can take a snapshot while it receives one.
-	namingMu longlock.Mutex
+	namingMu syncutil.Mutex
 	retain   int // how many snapshots to keep
 	log      *slog.Logger
 }
@@ -158,13 +157,13 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	meta, state, err := s.open(id)
 	if err != nil {
 		s.reportUnreadable(id, err)
-		return nil, nil, err // avoid a non-nil interface that holds a nil *crypt.File
+		return nil, nil, err // avoid a non-nil interface that holds a nil *EncryptedFile
 	}
 	return meta, state, nil
 }
 
 // open is Open without the report.
-func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *crypt.File, error) {
+func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *EncryptedFile, error) {
 	// The checksums come first, so that damage is not mistaken for an unknown key or version.
 	if _, err := readSnapshotMeta(filepath.Join(s.dir, id)); err != nil {
 		return nil, nil, err

@@ -16,14 +16,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // A node that dies while it removes an old snapshot starts again.
 func TestAHalfRemovedSnapshotIsNotReportedAsDamage(t *testing.T) {
-	d, err := OpenDir(t.TempDir(), "n1", &crypt.Keyring{})
+	d, err := OpenDir(t.TempDir(), "n1", &Keyring{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +101,7 @@ func TestADescriptionThatIsDamagedWhileTheNodeRunsIsNotBelieved(t *testing.T) {
 
 // The state contains secrets, and the operator may have created the data directory for everyone to read.
 func TestOnlyTheUserOfTheNodeReadsItsSnapshots(t *testing.T) {
-	d, err := OpenDir(t.TempDir(), "n1", &crypt.Keyring{})
+	d, err := OpenDir(t.TempDir(), "n1", &Keyring{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +216,7 @@ func TestALogThatCannotBeReadIsNotDroppedAsSuperseded(t *testing.T) {
 }
 
 func TestOnlyTheUnreadableSnapshotIsRemovedAheadOfItsTime(t *testing.T) {
-	d := assert.Must(OpenDir(t.TempDir(), "n1", &crypt.Keyring{}))
+	d := assert.Must(OpenDir(t.TempDir(), "n1", &Keyring{}))
 	defer d.Close()
 	s, err := d.OpenSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 3})
 	assert.NoError(t, err)

@@ -10,7 +10,7 @@ import (
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -27,7 +27,7 @@ type StableStore struct {
 	save      func(voteRecord) error // returns once the record is durable
 	closeFile func() error
 
-	mu              longlock.Mutex // guards the fields below, and is held during save
+	mu              syncutil.Mutex // guards the fields below, and is held during save
 	rec             voteRecord     // changes only after the new record is durable
 	pendingVoteTerm uint64         // the term of the vote whose candidate raft sets next
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -17,7 +16,7 @@ import (
 type Config struct {
 	DataDir, NodeID string
 	Version         uint32 // the highest command set that this node supports
-	Keys            *crypt.Keyring
+	Keys            *Keyring
 	LogStore        LogKind       // a log of the other kind is converted at startup
 	SnapshotRetain  int           // how many snapshots to keep
 	DiskDeadline    time.Duration // how long an append may take; see DeadlineLog

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 )
 
 // entry returns an entry as raft creates it.
@@ -73,7 +72,7 @@ func vote(t *testing.T, s *LogFiles) {
 func TestADamagedNodeFileIsNoticed(t *testing.T) {
 	path := fastDir(t)
 	open := func() (NodeInfo, error) {
-		d, err := OpenDir(path, "n1", &crypt.Keyring{})
+		d, err := OpenDir(path, "n1", &Keyring{})
 		if err != nil {
 			return NodeInfo{}, err
 		}
@@ -109,7 +108,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		entries = append(entries, entry(401+i))
 	}
 	writeFormat1(t, path, infoOfFirstRelease, entries, voteRecord{term: 7, voteTerm: 7, candidate: []byte("n2")})
-	d, err := OpenDir(path, "n1", &crypt.Keyring{})
+	d, err := OpenDir(path, "n1", &Keyring{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 )
 
 // When raft-wal finds an invalid write in the tail, it assumes that a crash has torn it, and drops it with all that
@@ -75,12 +75,12 @@ func readSegmentList(dir string) (list types.PersistentState, err error) {
 	case info.Size() == 0:
 		return list, errors.New("the file is empty")
 	}
-	if err := boltcheck.File(path); err != nil {
+	if err := durable.CheckBoltFile(path); err != nil {
 		return list, err
 	}
 	var db metadb.BoltMetaDB
 	defer db.Close()
-	err = boltcheck.Recover(func() (err error) {
+	err = durable.RecoverBolt(func() (err error) {
 		list, err = db.Load(dir)
 		return err
 	})

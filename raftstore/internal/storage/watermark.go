@@ -6,7 +6,7 @@ import (
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 )
 
 // A log that has lost its end still looks complete, and checksums cannot reveal the loss. So each log has a watermark:
@@ -78,14 +78,14 @@ var fileIDKey = []byte("file")
 
 // currentWatermark returns the watermark that describes the file as it reads now. Its File is 0 if the file has no ID.
 func (b *boltStore) currentWatermark() (watermark boltWatermark, err error) {
-	err = boltcheck.Recover(func() (err error) {
+	err = durable.RecoverBolt(func() (err error) {
 		if watermark.File, err = b.GetUint64(fileIDKey); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return err
 		}
 		if watermark.LastIndex, err = b.LastIndex(); err != nil {
 			return err
 		}
-		watermark.Transaction, err = boltcheck.Transaction(b.committer.path)
+		watermark.Transaction, err = durable.BoltTransaction(b.committer.path)
 		return err
 	})
 	return watermark, err

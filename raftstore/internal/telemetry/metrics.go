@@ -195,3 +195,15 @@ func compatLabels(labels []direct.Label) []gometrics.Label {
 	}
 	return converted
 }
+
+// NodeOpts adds the prefix and the label that all metrics of a node share.
+func NodeOpts(nodeID, name, help string) prometheus.Opts {
+	return prometheus.Opts{Name: "ha_dispatcher_raftstore_" + name, Help: help, ConstLabels: prometheus.Labels{"node": nodeID}}
+}
+
+// HistogramOpts is NodeOpts for a histogram of durations from 0.1 ms to 3.3 s.
+func HistogramOpts(nodeID, name, help string) prometheus.HistogramOpts {
+	o := NodeOpts(nodeID, name, help)
+	buckets := prometheus.ExponentialBuckets(0.0001, 2, 16)
+	return prometheus.HistogramOpts{Name: o.Name, Help: help, ConstLabels: o.ConstLabels, Buckets: buckets}
+}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	logformat "github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // This file is the path of a committed entry through the machine. An entry is either a batch (data format 2) or a JSON
-// object. The latter is a command in format 1, or in both formats an envelope that fires timers, records kinds, or is
-// for the embedded machine.
+// object. The latter is a command in format 1, or in both formats an envelope that fires timers, records kinds or
+// attempts, carries an operator's request, or is for the embedded machine.
 //
 // Entries are decoded before the state is locked, and are then applied in steps. A step is one exclusive hold of
 // Machine.mu, which starts with beginStep and ends with endStep. A JSON entry takes one step, and a batch one or more.
@@ -21,7 +22,7 @@ import (
 type EntryInfo struct {
 	Index          uint64
 	VersionInForce uint32    // selects the logic of the kinds; 0 selects the latest
-	AppendedAt     time.Time // when the leader has appended the entry, by its clock, or zero
+	AppendedAt     time.Time // when the leader appended the entry, by its clock, or zero
 }
 
 // Apply applies the data of a committed entry, and returns its encoded response. A command that the program rejects is
@@ -97,9 +98,8 @@ func (m *Machine) applyEntry(at EntryInfo, data []byte, c logEntry) Response {
 	return m.applyCommand(m.touchSession(c.SessionID, &e), &c, &e)
 }
 
-// FormatSwitchEntry tells a machine that the cluster uses data format 2. It is not stored in the log. The applier
-// passes it to Apply for each metadata entry of such a cluster, so every replay switches at the same index.
-const FormatSwitchEntry = envelopePrefix + `"format":2}`
+// FormatSwitchEntry is the made-up entry at which a machine switches to data format 2.
+const FormatSwitchEntry = logformat.DataFormat2Notice
 
 const (
 	// maxAnnounced is how many schemas of commands stay announced. Changing it would change how stored entries replay.

@@ -12,21 +12,13 @@ import (
 // This file compares several releases of a program: their schemas for storetest.CheckTypes, and their states for
 // storetest.CheckLogic.
 
-// CheckableProgram is what package storetest needs from the result of raftstore.MachineFor.
-type CheckableProgram interface {
-	// ProgramError returns the reason why raftstore.Replicate would reject the program, or nil.
-	ProgramError() error
-	// DescribeAll is Machine.DescribeAll.
-	DescribeAll(version uint32) *schema.Schema
-	// Self is Machine.Self.
-	Self() *Machine
-}
+// Of returns the Machine within a result of raftstore.MachineFor.
+func Of(machine any) *Machine { return machine.(interface{ self() *Machine }).self() }
 
-// Self returns m. It gives access to the Machine that another type embeds.
-func (m *Machine) Self() *Machine { return m }
+func (m *Machine) self() *Machine { return m }
 
-// CheckVersion is Program.CheckVersion.
-func (m *Machine) CheckVersion(version uint32) error { return m.program.CheckVersion(version) }
+// Program returns what the machine runs. The caller must not change it.
+func (m *Machine) Program() *Program { return &m.program }
 
 // KindNames returns the names of the program's kinds.
 func (m *Machine) KindNames() (names []string) {

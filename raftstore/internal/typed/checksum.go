@@ -9,7 +9,7 @@ import (
 )
 
 // ExactChecksum returns a checksum of all that decides the outcome of a later command, or of the repetition of an earlier one. It is 0
-// if there is none; see fingerprint.ExactSum. It leaves out the cached results from before the log time resultsFromMs, because a
+// if fingerprint.ExactSum returns 0 for the state. It leaves out the cached results from before the log time resultsFromMs, because a
 // snapshot may have omitted them.
 func (m *Machine) ExactChecksum(ctx context.Context, resultsFromMs int64) uint64 {
 	m.mu.RLock()
@@ -24,6 +24,9 @@ func (m *Machine) ExactChecksum(ctx context.Context, resultsFromMs int64) uint64
 	})
 	sum += m.digestsChecksum()
 	sum = fingerprint.Combine(sum, xxhash.Sum64String(m.Pause)) // so a member that has lost the pause on 0.9.0 gets the leader's state
+	for _, name := range m.Disabled {
+		sum = fingerprint.Combine(sum, xxhash.Sum64String(name))
+	}
 	for _, used := range m.Keys {
 		sum = fingerprint.Combine(sum, fingerprint.Combine(xxhash.Sum64String(used.Text), uint64(used.TimeMs)))
 		if used.TimeMs >= resultsFromMs && used.CachedResponse != nil {

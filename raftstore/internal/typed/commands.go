@@ -21,9 +21,9 @@ type Commands interface {
 	read(data []byte, notes roundtrip.Notes) (any, error)
 	// canonical encodes a decoded command in this release's types, so that it can be compared with another.
 	canonical(command any) ([]byte, error)
-	// hadTypeHash reports whether typeHash stands for this release's command types, possibly at another Config.Version.
+	// isOwnType reports whether typeHash stands for this release's command types, possibly at another Config.Version.
 	// When in doubt, it returns false.
-	hadTypeHash(typeHash string) bool
+	isOwnType(typeHash string) bool
 	// argument returns the value that may have topics: the arguments with kinds, and otherwise the command itself.
 	argument(command any) any
 	// resultsOf returns the format of a command's result.

@@ -10,6 +10,9 @@
 //	execute.go   the program's apply function runs
 //	response.go  the outcome travels back to the proposing node
 //
+// program_check.go and program_conversions.go check a program before its node opens. status.go, metrics.go and usage.go are for
+// operators.
+//
 // DESIGN.md explains the rules, and FORMAT.md describes the two data formats. In format 1, a type hash identifies the
 // Go types that wrote a value. In format 2, the ID of a schema (see package schema) takes its place, so the fields and
 // parameters that are called TypeHash or typeHash hold either. The behavior of the files format1*.go is frozen.

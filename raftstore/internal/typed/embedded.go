@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
@@ -54,7 +54,7 @@ func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed 
 	// The command set never decreases, even if an entry has a lower stamp than an earlier one.
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
 	m.embeddedInUse.Store(m.EmbeddedVersion)
-	e := embedded.Entry{Index: at.Index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
+	e := statemachine.Entry{Index: at.Index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
 	out, err = m.program.Embedded.Apply(e, func(command any) error {
 		executed = true
 		return m.executeEmbedded(step, command)
@@ -68,7 +68,7 @@ func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed 
 // executeEmbedded executes a command of the program on behalf of the embedded machine, and returns the error of apply.
 // The result is not used, so a failure to encode it is not an error.
 func (m *Machine) executeEmbedded(step stepInputs, command any) error {
-	e := execution{stepInputs: step, from: commandSource{entry: m.entryOf(command)}, command: command}
+	e := execution{stepInputs: step, from: commandSource{entry: m.entryOf(command)}, command: command, embedded: true}
 	if resp := m.execute(&e); resp.fromError {
 		return errors.New(*resp.Error)
 	}

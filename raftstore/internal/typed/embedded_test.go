@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
 // notebook is an embedded machine that notes what happens to it. Each of its commands sets a timer of a tally.
 type notebook struct {
-	embedded.Machine
+	statemachine.Embedded
 	version uint32
 	text    string
 	err     error
@@ -25,7 +25,7 @@ func (n *notebook) Version() uint32   { return n.version }
 func (n *notebook) Snapshot() []byte  { return []byte(n.text) }
 func (n *notebook) Recover(time.Time) { n.text += " recovered" }
 
-func (n *notebook) Apply(e embedded.Entry, execute func(any) error) ([]byte, error) {
+func (n *notebook) Apply(e statemachine.Entry, execute func(any) error) ([]byte, error) {
 	n.text += string(e.Command)
 	return nil, errors.Join(n.err, execute(new(-10)))
 }
@@ -73,7 +73,7 @@ func TestWhatAnEmbeddedMachineCannotReadIsRefused(t *testing.T) {
 	writer := withNote(t)
 	data, entry := assert.Must(writer.Snapshot()), writer.Stamp(WrapEmbedded([]byte("x")),
 		Support{Timers: true, Offsets: true, EmbeddedVersion: 2})
-	for want, e := range map[error]embedded.Machine{
+	for want, e := range map[error]statemachine.Embedded{
 		errs.ErrDataLoss:      nil,
 		errs.ErrTooOld:        &notebook{version: 1},
 		errors.ErrUnsupported: &notebook{version: 2, err: errors.ErrUnsupported},
@@ -91,12 +91,12 @@ func TestWhatAnEmbeddedMachineCannotReadIsRefused(t *testing.T) {
 type diary struct {
 	notebook
 	restored time.Time
-	latest   embedded.Entry
+	latest   statemachine.Entry
 }
 
-func (d *diary) Empty() embedded.Machine { return &notebook{version: d.version} }
+func (d *diary) Empty() statemachine.Embedded { return &notebook{version: d.version} }
 
-func (d *diary) Apply(e embedded.Entry, _ func(any) error) ([]byte, error) {
+func (d *diary) Apply(e statemachine.Entry, _ func(any) error) ([]byte, error) {
 	d.latest = e
 	return nil, nil
 }

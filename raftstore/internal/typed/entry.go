@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// This file defines the JSON entries that the nodes of a Replicated store and exchange. Logs outlive releases, so
+// This file defines the JSON entries in the log of a Replicated. Logs outlive releases, so
 // fields may be added, but no field may change its key or its meaning. FORMAT.md describes the two data formats.
 
 // EntryHead identifies a command, so that the machine can recognize a retry; see session.go. All attempts at a command
@@ -72,7 +72,7 @@ const entryOverhead = 144
 // envelopePrefix starts the JSON entries that need a Feature. Its text has no other meaning.
 const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},`
 
-// envelope is what follows envelopePrefix. It has one of four purposes, as its fields say.
+// envelope is what follows envelopePrefix. Its fields say what it is for.
 type envelope struct {
 	stamp
 	Fire     bool             `json:"fire"` // only fire the timers that are due
@@ -80,8 +80,8 @@ type envelope struct {
 	Entry    json.RawMessage  `json:"entry"`
 	Embedded []byte           `json:"embedded"` // apply this command to the embedded machine
 	Kinds    []string         `json:"kinds"`    // record that all members know these kinds
-	Operator *OperatorRequest `json:"operator"` // comes with empty Kinds
-	Attempts *AttemptsUpdate  `json:"attempts"` // likewise
+	Operator *OperatorRequest `json:"operator"` // comes with empty or null Kinds
+	Attempts *AttemptsUpdate  `json:"attempts"` // comes with empty Kinds
 	Nonce    string           `json:"nonce"`    // see withNonce
 }
 
@@ -100,7 +100,7 @@ func (m *Machine) decode(data []byte) (c logEntry, err error) {
 		switch {
 		case e.Embedded != nil:
 			c.embedded, err = e.Embedded, m.checkEmbedded(e.EmbeddedVersion)
-		case e.Kinds != nil:
+		case e.Kinds != nil, e.Operator != nil:
 			c.kinds, c.operator = e.Kinds, e.Operator
 			c.attempts = e.Attempts
 		case !e.Fire:

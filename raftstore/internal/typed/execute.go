@@ -8,10 +8,11 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -39,9 +40,10 @@ type stepInputs struct {
 // execution holds the inputs of one command.
 type execution struct {
 	stepInputs
-	from    commandSource
-	command any
-	timer   *dueTimer // the timer that the command comes from, or nil
+	from     commandSource
+	command  any
+	timer    *dueTimer // the timer that the command comes from, or nil
+	embedded bool      // the command comes from the embedded machine
 }
 
 // removeTimer removes the timer that the command of e comes from, if any, from a state.
@@ -71,6 +73,7 @@ func (m *Machine) prepare(command any, step stepInputs) {
 	if step.offsets {
 		roundtrip.FixZones(m.Commands.argument(command))
 	}
+	anymap.BuildIndexes(m.Commands.argument(command)) // apply may put such a map into the state
 	m.program.setTime(command, step.now)
 }
 
@@ -100,8 +103,8 @@ func (m *Machine) run(e *execution) (resp Response, result any, err error) {
 		resultTopics, resultTopicsKnown := m.topicsOf(value, e.Index)
 		m.publish(e, &resp, append(topics, resultTopics...), !topicsKnown || !resultTopicsKnown)
 	}
-	if took := m.step.lap(); m.cfg.Observer != nil {
-		m.cfg.Observer.ObserveCommand(m.kindOf(e.command), e.Index, took, err != nil)
+	if took := m.step.lap(); m.Usage != nil {
+		m.Usage.observeCommand(m.kindOf(e.command), e.Index, took, err != nil)
 	}
 	return resp, result, err
 }
@@ -154,9 +157,9 @@ func (m *Machine) callApply(e *execution) (any, error) {
 	returned := false
 	defer func() {
 		if !returned && m.rescue != nil {
-			m.rescue.add(e)
+			m.rescue.add(e, m.kindOf(e.command))
 		} else if !returned {
-			m.explainPanic(e.Index, e.timer)
+			m.explainPanic(e.Index, m.kindOf(e.command), e.timer)
 		}
 	}()
 	result, done, err := m.applyAndAssignIDs(m.value, e.command, e)
@@ -167,16 +170,20 @@ func (m *Machine) callApply(e *execution) (any, error) {
 
 // explainPanic tells the operator how to find the command that has made apply panic, and how to return to service. timer is nil unless
 // the command came from one.
-func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
+func (m *Machine) explainPanic(index uint64, kind *Kind, timer *dueTimer) {
 	log, dir := m.cfg.Logger.With("index", index), cmp.Or(m.cfg.DataDir, "DIR")
-	inspect := fmt.Sprintf("log -data-dir %s -index %d", dir, index)
+	if kind != nil {
+		log = log.With("kind", kind.Name)
+	}
+	inspect := fmt.Sprintf("cluster log -data-dir %s -index %d", dir, index)
 	if timer != nil { // a timer's command is not in the log
 		log = log.With("timer", timer.name)
-		inspect = fmt.Sprintf("state -data-dir %s -before %d", dir, index)
+		inspect = fmt.Sprintf("cluster state -data-dir %s -before %d", dir, index)
 	}
 	log.Error("raftstore: apply panicked; it will do so on every node and at every start, until a release handles this command. " +
 		"The program's command line from package raftstore/operator shows the command with: " + inspect + ". " +
-		"To return to service without the command, stop all nodes, and run this on each: recover -data-dir " + dir + " -skip-panics; " +
+		"To return to service without the command, stop all nodes, and run this on each: " +
+		"cluster recover -data-dir " + dir + " -skip-panics; " +
 		"see 'Rescue a service whose apply panics' in docs/library/runbooks.md")
 }
 
@@ -226,7 +233,7 @@ func (m *Machine) FinishIndex(index uint64) {
 }
 
 // ResultLog returns the checksums of the results of the latest entries.
-func (m *Machine) ResultLog() *resultlog.Log { return &m.resultLog }
+func (m *Machine) ResultLog() *outcome.ResultLog { return &m.resultLog }
 
 // CommandOf decodes a command from the feed, and gives it the times that it was executed with.
 func (m *Machine) CommandOf(c feed.Command) (command any, err error) {

@@ -98,8 +98,9 @@ func (f *format) lossError(reason error) error {
 		"add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", errs.ErrDataLoss, f.what, reason)
 }
 
-// hadTypeHash reports whether typeHash stands for the format's own type, possibly at another Config.Version.
-func (f *format) hadTypeHash(typeHash string) bool {
+// isOwnType reports whether typeHash stands for the format's own type, possibly at another Config.Version. Unlike
+// roundtrip.Codec.HadTypeHash, it also recognizes the ID of a schema.
+func (f *format) isOwnType(typeHash string) bool {
 	if stored, err := f.catalog.root(typeHash, f.what); err == nil {
 		return f.reader().HasSameLayout(stored)
 	}

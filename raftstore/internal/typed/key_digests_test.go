@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 )
 
@@ -110,7 +110,7 @@ func TestAGeneratedKeyLeavesNoDigest(t *testing.T) {
 }
 
 func TestAtTheBudgetOnlyCallersNewKeysAreRefused(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	k := newKeyed()
 	used := usedKey{CommandChecksum: 1}
 	for i := range 100*24*60*60 - 1 {

@@ -66,6 +66,9 @@ func (m *Machine) withKey(c *logEntry, execute func() Response) Response {
 	if c.keyMark != nil && !m.hasKeysSince(*c.keyMark) {
 		return Response{KeyForgotten: true}
 	}
+	if m.isDisabled(c.Command) { // only now is it certain that no earlier attempt was executed
+		return kindDisabled
+	}
 	if m.digestCount >= KeyBudget(c.key.MaxKeys) && !isGenerated(c.key.Text) {
 		return Response{TooManyKeys: true, KeyForgotten: true}
 	}
@@ -126,7 +129,7 @@ func (m *Machine) isSameCommand(used *usedKey, c *logEntry) (same, known bool) {
 		return false, true
 	case used.Body != nil:
 		return m.equalsStored(used, c.Command)
-	case m.Commands.hadTypeHash(used.TypeHash) && m.Commands.hadTypeHash(c.key.TypeHash): // only the version has changed, not the types
+	case m.Commands.isOwnType(used.TypeHash) && m.Commands.isOwnType(c.key.TypeHash): // only the version has changed, not the types
 		return false, true
 	}
 	// There is no command to compare with. Unless it was evicted, the key is from a release up to 0.5.0, which kept no

@@ -89,7 +89,7 @@ func cutKind(data []byte) (name string, args []byte, ok bool) {
 // TypeHash implements Commands. The hash covers the names and the argument types of all kinds.
 func (b *byKind) TypeHash() string { return b.whole.TypeHash() }
 
-func (*byKind) hadTypeHash(string) bool { return false }
+func (*byKind) isOwnType(string) bool { return false }
 
 // formatOf returns the format for a command that this process has created. It fails if the command's kind is not one of
 // the program's, or if its arguments could not be encoded.

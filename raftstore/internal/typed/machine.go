@@ -3,15 +3,16 @@ package typed
 import (
 	"encoding/json"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
 )
 
 // Machine is the state machine of a raftstore.Replicated. It has no type parameters, because each instantiation would
@@ -31,6 +32,9 @@ type Machine struct {
 	Commands    Commands
 	cfg         Config
 	Stats       Stats
+	Usage       *Usage // nil unless the machine belongs to a node
+	// Stuck maps the IDs of the messages whose deliveries are stuck on this node to the names of their outboxes.
+	Stuck sync.Map
 	// BeforeApply and AfterApply implement the raftstore.Hooks of the same names. Either may be nil.
 	BeforeApply, AfterApply Hook
 	// Outcomes gets the outcome of each command. Once it has found a difference, the machine executes nothing more, and
@@ -51,15 +55,18 @@ type Machine struct {
 	topicsPanicked rate.Sometimes // limits the log of topicsOf
 
 	readers   readers
-	resultLog resultlog.Log
+	resultLog outcome.ResultLog
 	alarm     alarm
 
 	// These can be read without waiting for mu.
-	inUse         atomic.Pointer[[]Feature] // bookkeeping.UsedFeatures
-	usesFormat2   atomic.Bool               // the cluster has switched to data format 2
-	embeddedInUse atomic.Uint32             // bookkeeping.EmbeddedVersion
-	pauseID       atomic.Pointer[string]    // bookkeeping.Pause
-	latestKeyMark atomic.Pointer[KeyMark]   // bookkeeping.KeyMark
+	inUse         atomic.Pointer[[]Feature]    // bookkeeping.UsedFeatures
+	usesFormat2   atomic.Bool                  // the cluster has switched to data format 2
+	embeddedInUse atomic.Uint32                // bookkeeping.EmbeddedVersion
+	pauseID       atomic.Pointer[string]       // bookkeeping.Pause
+	disabledKinds atomic.Pointer[[]string]     // bookkeeping.Disabled
+	latestKeyMark atomic.Pointer[KeyMark]      // bookkeeping.KeyMark
+	refusedTimer  atomic.Pointer[refusedTimer] // the latest, or nil
+	held          atomic.Pointer[string]       // the problem of WatchHeld, or nil
 	// encodedBytes is the size of the state in the latest snapshot that this machine or a clone has written or loaded. It leaves out
 	// a state that was loaded as a stream.
 	encodedBytes *atomic.Int64
@@ -83,25 +90,18 @@ type Config struct {
 	Inspect func(call any)
 	// VerifyMarshaled is passed on to Inspect as part of the Release.
 	VerifyMarshaled bool
-	// TimerFailed is called when apply returns an error for the command of a timer. It may be nil.
-	TimerFailed func(name, err string, at time.Time)
 	// DiscardsResponses reports whether nobody waits for the response to the current batch, as on a follower. The
 	// machine then does not assemble that response. It may be nil.
 	DiscardsResponses func() bool
 	// Offline means that the machine comes from raftstore.MachineFor.
 	Offline bool
-	// Observer may be nil.
-	Observer Observer
+	// These are for the metrics and the status of a node. Without a NodeID, there is no Usage.
+	NodeID       string
+	Leads        func() bool
+	KeyRetention time.Duration
+	MaxKeys      int
 	// ResultsExpireBefore returns the log time before which snapshots omit results. If it is nil, they omit none.
 	ResultsExpireBefore func() time.Time
-}
-
-// Observer is told how long each command and each reader has held the state. It is called while the state is still locked.
-type Observer interface {
-	// ObserveCommand gets a nil kind in a program without kinds. refused means that apply has returned an error.
-	ObserveCommand(kind *Kind, index uint64, took time.Duration, refused bool)
-	// ObserveRead is called on the reader's goroutine, with the route that was passed to View.
-	ObserveRead(route string, took time.Duration)
 }
 
 // Clock keeps track of the log time. It is implemented by raftstore.LogClock.
@@ -130,6 +130,9 @@ func NewMachine(cfg Config, program Program) *Machine {
 		// Timers hold encoded arguments, so the state's type hash must also change with the types of the kinds.
 		m.stateFormat.Codec = m.stateFormat.WithNestedTypes(m.Commands.TypeHash())
 	}
+	if cfg.NodeID != "" {
+		m.Usage = newUsage(cfg, program)
+	}
 	m.install(m.initialized(m.stateFormat.New()), bookkeeping{})
 	return m
 }
@@ -152,11 +155,12 @@ func (m *Machine) CloneEmpty(clock Clock) *Machine {
 	return clone
 }
 
-// initialized calls the program's Init function, if any, on value, and returns value.
+// initialized calls the program's Init function, if any, on value, builds the indexes of its ordered maps, and returns value.
 func (m *Machine) initialized(value any) any {
 	if m.program.Init != nil {
 		m.program.Init(value)
 	}
+	anymap.BuildIndexes(value)
 	return value
 }
 
@@ -172,6 +176,7 @@ func (m *Machine) install(value any, b bookkeeping) {
 	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.pauseID.Store(new(b.Pause))
+	m.setDisabled(b.Disabled)
 	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))
 	m.dateSessions()
 	m.setAlarm()
@@ -200,25 +205,29 @@ type bookkeeping struct {
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
 	// AnnouncedSchemas lists the IDs of the schemas that a batch need not include, oldest first.
 	AnnouncedSchemas []string `json:"announced,omitempty"`
-	// Attempts has the records of attempts by the ID of their message, which may be gone. attemptsKept is its size after those were
-	// last removed.
+	// Attempts has the records of attempts by the ID of their message. updateAttempts removes the records of messages that are gone
+	// only now and then, and attemptsKept is how many it left the last time.
 	Attempts     map[string]Attempts `json:"attempts,omitempty"`
 	attemptsKept int
 	// Pause is the ID of the cluster's pause, or empty; see pause.go.
 	Pause string `json:"pause,omitempty"`
+	// Disabled has the sorted names of the kinds that are off; see disable.go. The list is replaced, never modified.
+	Disabled []string `json:"disabled,omitempty"`
 }
 
 // Stats holds the values behind a machine's metrics. Reading them never waits for the state.
 type Stats struct {
-	Keys          atomic.Int64 // idempotency keys that are remembered, apart from digests
-	Digests       atomic.Int64
-	OldestKeyMs   atomic.Int64 // the log time at which the oldest key was first used; 0 without keys
-	DroppedKeys   atomic.Int64 // keys that were evicted before their retention had ended
-	Timers        atomic.Int64 // pending timers
-	FiredTimers   atomic.Int64
-	RefusedTimers atomic.Int64  // fired timers for whose commands apply has returned an error
-	ApplySteps    atomic.Uint64 // see applyStep; it grows while a slow batch or a snapshot makes progress
-	lastWarning   time.Time     // about dropped keys; only used by the apply goroutine
+	Keys           atomic.Int64 // idempotency keys that are remembered, apart from digests
+	Digests        atomic.Int64
+	OldestKeyMs    atomic.Int64 // the log time at which the oldest key was first used; 0 without keys
+	DroppedKeys    atomic.Int64 // keys that were evicted before their retention had ended
+	Timers         atomic.Int64 // pending timers
+	FiredTimers    atomic.Int64
+	RefusedTimers  atomic.Int64  // fired timers for whose commands apply has returned an error
+	ApplySteps     atomic.Uint64 // see applyStep; it grows while a slow batch or a snapshot makes progress
+	Watchers       atomic.Int64  // running calls of Watch
+	WatchersBehind atomic.Int64  // calls of Watch that have ended with ErrTooFarBehind
+	lastWarning    time.Time     // about dropped keys; only used by the apply goroutine
 }
 
 // publishKeyStats makes the key mark and the statistics of the keys visible to other goroutines. The caller holds mu.

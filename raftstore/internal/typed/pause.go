@@ -16,11 +16,13 @@ import (
 // Release 0.9.0 drops bookkeeping.Pause from a snapshot, and reads an OperatorRequest as an empty KindsEntry. So its members may
 // lack the pause, and no outcome of a command may depend on it.
 
-// OperatorRequest is an operator's change to the deliveries. One of its fields is set.
+// OperatorRequest is an operator's change to the deliveries or to a kind. One of its fields is set.
 type OperatorRequest struct {
-	Pause  bool     `json:"pause,omitempty"`
-	Resume string   `json:"resume,omitempty"` // the ID of the pause to end
-	Drop   []string `json:"drop,omitempty"`   // the IDs of messages; no member may run release 0.9.0
+	Pause   bool     `json:"pause,omitempty"`
+	Resume  string   `json:"resume,omitempty"`  // the ID of the pause to end
+	Drop    []string `json:"drop,omitempty"`    // the IDs of messages; no member may run release 0.9.0
+	Disable string   `json:"disable,omitempty"` // the name of a kind; likewise, see disable.go
+	Enable  string   `json:"enable,omitempty"`
 }
 
 // WaitingMessage is a message that has yet to be delivered. Package raftstore exports it.
@@ -51,6 +53,9 @@ func (m *Machine) WaitingMessages(ctx context.Context, o *Outbox) (all []Waiting
 // Entry returns the log entry for r.
 func (r OperatorRequest) Entry() []byte {
 	request, _ := json.Marshal(r) // can't fail: strings and a boolean
+	if r.Disable != "" {
+		return slices.Concat([]byte(envelopePrefix+`"kinds":null,"operator":`), request, []byte(","+entryFence+"}"))
+	}
 	return slices.Concat([]byte(envelopePrefix+`"kinds":[],"operator":`), request, []byte("}"))
 }
 
@@ -72,6 +77,10 @@ func (m *Machine) applyOperatorRequest(r *OperatorRequest, index uint64) Respons
 	switch {
 	case r.Pause:
 		m.Pause = m.newPause("operator", index)
+	case r.Disable != "":
+		m.setDisabled(union(m.Disabled, r.Disable))
+	case r.Enable != "":
+		m.enable(r.Enable)
 	case r.Drop != nil:
 		ids := make(map[string]bool, len(r.Drop))
 		for _, id := range r.Drop {

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 )
 
 // Program describes what a Machine runs: the user's types and functions, with their type parameters erased. States,
@@ -14,15 +14,19 @@ type Program struct {
 	State, Command, Result reflect.Type
 
 	// These are optional.
-	Init     func(state any)
-	SetTime  func(command any, at Times) // passes the times to a command; each of the Kinds has its own instead
-	Timers   func(state any) AnyTimers   // finds the timers in a state
-	Embedded embedded.Machine            // the state machine of a backend; see embedded.go
-	Kinds    []*Kind                     // empty unless commands embed a Command
-	Outboxes []*Outbox                   // the outboxes that belong to the Kinds
+	Init        func(state any)
+	SetTime     func(command any, at Times) // passes the times to a command; each of the Kinds has its own instead
+	Timers      func(state any) AnyTimers   // finds the timers in a state
+	Embedded    statemachine.Embedded       // the state machine of a backend; see embedded.go
+	Kinds       []*Kind                     // empty unless commands embed a Command
+	Outboxes    []*Outbox                   // the outboxes that belong to the Kinds
+	Conversions []Conversion                // see SetConversions
 
 	ReplaysFrom       uint32 // raftstore.Config.ReplaysFrom
 	LogTime, WallTime bool   // which times the leader adds to entries
+
+	// Err is the reason why raftstore.Replicate rejects the program, or nil. An offline machine runs it all the same.
+	Err error
 
 	apply   func(state, command any) (result any, err error)
 	applyID uintptr // the address of the user's apply function, which tells releases apart; see Release

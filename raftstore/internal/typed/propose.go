@@ -13,7 +13,7 @@ import (
 // wraps in a batch. The leader validates the entry with LacksSchema and Accept, and
 // completes it with Stamp. Only CountGrowing waits for the state.
 
-// Draft is an encoded command that has no envelope yet. The envelope is added for each attempt, because the grouping of commands
+// Draft is an encoded command that is not in a batch yet. Each attempt gets a new batch, because the grouping of commands
 // may change between attempts.
 type Draft struct{ batched }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
@@ -84,7 +84,7 @@ func (r *readers) wakeLocked() {
 func (m *Machine) HasReaders() bool { return m.readers.running.Load() > 0 }
 
 // View calls read with a pointer to the state, under a shared lock. It returns an error if ctx ends before it gets the
-// lock, or if Outcomes has found a difference. route is for the Observer, and may be empty.
+// lock, or if Outcomes has found a difference. route is for the warning about a slow read, and may be empty.
 func (m *Machine) View(ctx context.Context, route string, read func(state any)) error {
 	differs := errs.ErrLogicChanged
 	err := m.withState(ctx, route, shared, func(state any) {
@@ -130,7 +130,7 @@ func (m *Machine) checkCondition(ctx context.Context, fulfilled func(state any) 
 	}
 	defer r.checkSlot.Release(1)
 	err = m.withState(ctx, "", exclusive, func(state any) {
-		defer progress.Busy(ctx, "a function that was passed to Wait")() // a leader's work may depend on it
+		defer syncutil.Busy(ctx, "a function that was passed to Wait")() // a leader's work may depend on it
 		if m.Outcomes.Differs() || !fulfilled(state) {
 			changed = r.subscribe()
 		}
@@ -146,8 +146,8 @@ func (m *Machine) withState(ctx context.Context, route string, weight int64, use
 	defer m.mu.Release(weight)
 	m.readers.running.Add(1)
 	defer m.readers.running.Add(-1)
-	if m.cfg.Observer != nil {
-		defer func(began time.Time) { m.cfg.Observer.ObserveRead(route, time.Since(began)) }(time.Now())
+	if m.Usage != nil {
+		defer func(began time.Time) { m.Usage.observeRead(route, time.Since(began)) }(time.Now())
 	}
 	use(m.value)
 	return nil

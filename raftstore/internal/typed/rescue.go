@@ -12,8 +12,12 @@ import (
 // Rescue collects the commands that have made apply panic in a series of replays of one log.
 type Rescue struct {
 	Skipped []SkippedCommand
+	// Disabled has the kinds of those commands, which are off in the machine's snapshots. StillOn has instead the kinds that came
+	// from an outbox or the embedded machine, for which that would not help. Both are sorted.
+	Disabled, StillOn []string
 
-	latest callPosition // of the command that the current replay has reached
+	waiting []string     // the kinds whose timers wait in the current replay
+	latest  callPosition // of the command that the current replay has reached
 }
 
 // SkippedCommand is a command that a Rescue leaves out.
@@ -33,7 +37,16 @@ type callPosition struct{ index, call uint64 }
 var errSkipped = errors.New("the command has changed nothing, because it made the program panic; an operator has left it out")
 
 // UseRescue makes an empty machine leave out the commands in r, and add to r the next one that panics.
-func (m *Machine) UseRescue(r *Rescue) { m.rescue, r.latest = r, callPosition{} }
+func (m *Machine) UseRescue(r *Rescue) {
+	m.rescue = r
+	r.latest, r.waiting = callPosition{}, nil
+}
+
+// timerWaits reports whether the timers with this command's kind wait.
+func (m *Machine) timerWaits(command any) bool {
+	kind := m.kindOf(command)
+	return m.isDisabled(command) || (m.rescue != nil && kind != nil && slices.Contains(m.rescue.waiting, kind.Name))
+}
 
 // SkipsCommands reports whether the machine has a Rescue that leaves out any command.
 func (m *Machine) SkipsCommands() bool { return m.rescue != nil && len(m.rescue.Skipped) > 0 }
@@ -52,21 +65,33 @@ func (r *Rescue) latestSkipped() int {
 	return slices.IndexFunc(r.Skipped, func(c SkippedCommand) bool { return c.position == r.latest })
 }
 
-// add records that the latest command has panicked.
-func (r *Rescue) add(e *execution) {
+// add records that the latest command has panicked. kind is nil in a program without kinds.
+func (r *Rescue) add(e *execution, kind *Kind) {
 	c := SkippedCommand{Index: e.Index, CommandSummary: summarizeEntry(e.from.asEntry()), position: r.latest}
 	if e.timer != nil {
 		c.Timer = e.timer.name
 	}
 	r.Skipped = append(r.Skipped, c)
+	switch {
+	case kind == nil:
+	case kind.Outbox != nil, e.embedded:
+		r.StillOn = union(r.StillOn, kind.Name)
+	default:
+		r.Disabled = union(r.Disabled, kind.Name)
+	}
 }
 
-// skip takes the place of run for a command that is left out. It removes the timer or the delivered message that the command comes
-// from, because that would cause the command again. It adds no outcome, so an entry whose outcomes are recorded is refused: a client
-// may have seen those.
+// skip takes the place of run for a command that is left out. If the kind of a timer will be off, all its timers wait from now on.
+// Any other timer, and a delivered message, is removed, because it would cause the command again. skip adds no outcome, so an entry
+// whose outcomes are recorded is refused: a client may have seen those.
 func (m *Machine) skip(e *execution) {
+	kind := m.kindOf(e.command)
+	if e.timer != nil && kind != nil && slices.Contains(m.rescue.Disabled, kind.Name) {
+		m.rescue.waiting = union(m.rescue.waiting, kind.Name)
+		return
+	}
 	m.removeTimer(m.value, e)
-	if kind := m.kindOf(e.command); kind != nil && kind.Outbox != nil {
+	if kind != nil && kind.Outbox != nil {
 		message := kind.Outbox.RemoveDelivered(m.value, contentOf(e.command).arguments())
 		m.rescue.Skipped[m.rescue.latestSkipped()].Message, _ = json.Marshal(message) // if that fails, its ID is still in the command
 	}

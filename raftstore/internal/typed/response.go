@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -23,6 +24,8 @@ type Response struct {
 
 	Error         *string  `json:"error,omitempty"`      // the text of the error, if the command has failed
 	Causes        []string `json:"causes,omitempty"`     // the texts of the errors that Error wraps
+	Refusal       string   `json:"refusal,omitempty"`    // the code of the errs.Refusal that Error wraps; release 0.9.0 drops it
+	Status        int      `json:"status,omitempty"`     // the HTTP status of that refusal
 	LostReason    string   `json:"lost,omitempty"`       // why the result of an executed command is missing or wrong
 	Expired       bool     `json:"forgotten,omitempty"`  // not executed now, but an earlier attempt may have been
 	KeyReused     bool     `json:"reused,omitempty"`     // the key belongs to another command; LostReason may say when
@@ -33,6 +36,8 @@ type Response struct {
 	KeyForgotten bool `json:"keyForgotten,omitempty"`
 	// TooManyKeys means that nothing was executed, because of the KeyBudget. KeyForgotten is set too, for a sender of release 0.9.0.
 	TooManyKeys bool `json:"tooManyKeys,omitempty"`
+	// KindDisabled means that nothing was executed, because the kind is off. KeyForgotten is set too, for the same reason.
+	KindDisabled bool `json:"kindDisabled,omitempty"`
 	// NeedsSchema means that nothing was executed, and that the command must be sent again in a batch that includes its
 	// schema. Such a response is not cached.
 	NeedsSchema bool `json:"undescribed,omitempty"`
@@ -67,15 +72,19 @@ func DecodeResponse(data []byte) (resp Response, err error) {
 	return resp, err
 }
 
-// errorResponse returns the response for a command that has failed with err. Only texts can be replicated, so it also
-// records those of the wrapped errors, by which errors.Is matches them on the proposing node.
+// errorResponse returns the response for a command that has failed with err. Errors cannot be replicated, so it
+// records the code of a refusal, and the texts of the wrapped errors. errors.Is matches them by those on the proposing node.
 func errorResponse(err error) (resp Response) {
 	defer func() {
 		if cause := recover(); cause != nil { // such as for a nil pointer in the interface
 			resp = Response{Error: new(ToValidUTF8(fmt.Sprintf("a method of the error %T panicked: %v", err, cause))), fromError: true}
 		}
 	}()
-	return Response{Error: new(ToValidUTF8(err.Error())), Causes: causesOf(err, nil), fromError: true}
+	resp = Response{Error: new(ToValidUTF8(err.Error())), Causes: causesOf(err, nil), fromError: true}
+	if code, status := errs.RefusalIn(err); code != "" {
+		resp.Refusal, resp.Status = code, status
+	}
+	return resp
 }
 
 // CausesOf returns the texts of the errors that err wraps, directly or indirectly, up to maxCauses of them.

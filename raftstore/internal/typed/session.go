@@ -81,10 +81,13 @@ func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution
 		session.CachedResponses.dropBelow(c.AckedBelow)
 	}
 	e.command = c.Command
-	if c.key == nil {
-		resp = m.execute(e)
-	} else {
+	switch {
+	case c.key != nil:
 		resp = m.withKey(c, func() Response { return m.execute(e) })
+	case m.isDisabled(c.Command):
+		resp = kindDisabled
+	default:
+		resp = m.execute(e)
 	}
 	// Errors are cached too, because apply may have changed the state before it returned one.
 	if run := session.CachedResponses.runFor(c.Sequence, e.from.remaining()); !run.addSimilar(&resp) {

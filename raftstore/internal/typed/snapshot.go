@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -36,6 +37,7 @@ type snapshot struct {
 
 	Types  map[string]json.RawMessage `json:"types,omitempty"` // set in data format 2 only
 	Fence2 string                     `json:"TIME,omitempty"`  // like bookkeeping.Fence, for "time"
+	Fence3 json.RawMessage            `json:"TYPES,omitempty"` // see snapshotFence
 }
 
 // Snapshot encodes the state and the bookkeeping. It fails with errs.ErrDataLoss unless Restore would bring back a
@@ -66,6 +68,9 @@ func (m *Machine) BeginSnapshot(to io.Writer) (writeRest func(io.Writer) (int64,
 	if err := m.checkTimers(m.value); err != nil {
 		return nil, err
 	}
+	if err := anymap.CheckIndexes(m.value); err != nil { // a node that loads the snapshot would give other answers
+		return nil, fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)
+	}
 	s := snapshot{bookkeeping: m.cloneBookkeeping(), Embedded: m.embeddedSnapshot()}
 	expiredBeforeMs := int64(math.MinInt64)
 	if m.cfg.ResultsExpireBefore != nil {
@@ -95,6 +100,9 @@ func (m *Machine) cloneBookkeeping() bookkeeping {
 	for id, a := range b.Attempts {
 		a.Open = slices.Clone(a.Open)
 		b.Attempts[id] = a
+	}
+	if m.rescue != nil { // only now, because the commands that follow a skipped one in the log may be needed
+		b.Disabled = union(b.Disabled, m.rescue.Disabled...)
 	}
 	b.Sessions = make(map[string]*clientSession, len(m.Sessions))
 	for id, session := range m.Sessions {
@@ -204,6 +212,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	// The archive lacks the keys that were used after it was made, so no existing key mark may remain valid.
 	stored.KeyMark.Generation = rand.Uint64()
 	stored.Pause = m.newPause("restore", stored.KeyMark.Generation)
+	stored.Disabled = union(stored.Disabled, m.DisabledKinds()...) // an older archive does not mend the program
 	if sameCluster {
 		value, err := m.readState(stored.Value, stored.Notes)
 		if err != nil {
@@ -288,7 +297,7 @@ func (m *Machine) writeState(w io.Writer, state any) (roundtrip.Notes, error) {
 // writeRest writes the members of s that follow the state.
 func (s snapshot) writeRest(to io.Writer) error {
 	keys, digests := s.Keys, s.Digests
-	s.Value = nil
+	s.Value, s.Fence3 = nil, s.fence()
 	s.Keys, s.Digests = nil, nil
 	rest, err := json.Marshal(s)
 	if err != nil {

@@ -23,6 +23,7 @@ type Timers[C any] struct {
 		Command C     `json:"command"`
 	} `json:"timers,omitempty"`
 	// queue is an index of Pending by due time. It is nil until ordered builds it, as after a snapshot has been loaded.
+	// It lacks the timers that are parked.
 	queue timerQueue `json:"-"`
 }
 
@@ -71,6 +72,9 @@ func (t *Timers[C]) ordered() timerQueue {
 type AnyTimers interface {
 	// earliest returns the timer that fires next, if there is one.
 	earliest() (dueTimer, bool)
+	// park hides a timer from earliest, until it is set again, unparkAll is called, or the state is loaded.
+	park(dueTimer)
+	unparkAll()
 	// command returns a pointer to a copy of a timer's command.
 	command(name string) any
 	// remove cancels a timer, and reports whether it existed.
@@ -89,7 +93,9 @@ func (t *Timers[C]) earliest() (dueTimer, bool) { return t.ordered().Min() }
 func (t *Timers[C]) command(name string) any    { return new(t.Pending[name].Command) }
 func (t *Timers[C]) remove(name string) bool    { return CancelTimer(t, name) }
 
-func (t *Timers[C]) count() int { return len(t.Pending) }
+func (t *Timers[C]) park(due dueTimer) { t.ordered().Delete(due) }
+func (t *Timers[C]) unparkAll()        { t.queue = nil }
+func (t *Timers[C]) count() int        { return len(t.Pending) }
 
 func (t *Timers[C]) all(yield func(name string, command any) bool) {
 	for name, timer := range t.Pending {
@@ -169,11 +175,16 @@ func (m *Machine) NextTimer() (at time.Time, ok bool, changed <-chan struct{}) {
 	return time.UnixMilli(atMs), atMs != noTimer, m.alarm.changed
 }
 
-// earliestTimer returns the timer that fires next. If there is none, its time is noTimer.
+// earliestTimer returns the timer that fires next. If there is none, its time is noTimer. It parks the due timers whose kinds
+// are off, so that each is passed over only once. The caller holds mu.
 func (m *Machine) earliestTimer() dueTimer {
 	if m.program.Timers != nil {
-		if first, ok := m.program.Timers(m.value).earliest(); ok {
-			return first
+		timers := m.program.Timers(m.value)
+		for first, ok := timers.earliest(); ok; first, ok = timers.earliest() {
+			if (len(m.Disabled) == 0 && m.rescue == nil) || first.atMs > m.TimeMs || !m.timerWaits(timers.command(first.name)) {
+				return first
+			}
+			timers.park(first)
 		}
 	}
 	return dueTimer{atMs: noTimer}
@@ -210,9 +221,8 @@ func (m *Machine) fireTimers(step stepInputs) {
 			command = stored.Command
 		}
 		e := execution{stepInputs: step, from: commandSource{entry: entry}, command: command, timer: new(due)}
-		if resp := m.execute(&e); resp.Error != nil && m.cfg.TimerFailed != nil {
-			m.Stats.RefusedTimers.Add(1)
-			m.cfg.TimerFailed(due.name, *resp.Error, step.now.Log)
+		if resp := m.execute(&e); resp.Error != nil {
+			m.timerFailed(due.name, *resp.Error, step.now.Log)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/statemachine"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -31,7 +31,7 @@ func (s *tally) apply(n int) (int, error) {
 	return s.Sum, nil
 }
 
-func newTally(e embedded.Machine) *Machine {
+func newTally(e statemachine.Embedded) *Machine {
 	p := ProgramOf((*tally).apply)
 	p.Embedded, p.LogTime = e, true
 	p.Timers = func(s any) AnyTimers { return &s.(*tally).Timers }
@@ -120,7 +120,7 @@ func TestAPanicInATimersCommandPointsToTheStateBeforeIt(t *testing.T) {
 	var log strings.Builder
 	m := newTally(nil)
 	m.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	m.explainPanic(7, &dueTimer{name: "t"})
+	m.explainPanic(7, nil, &dueTimer{name: "t"})
 	assert.Contains(t, log.String(), "timer=t", "state -data-dir DIR -before 7")
 }
 

@@ -193,8 +193,8 @@ func (in *Inbox) rejectConflict(req *raft.AppendEntriesRequest, rpc raft.RPC) {
 }
 
 // skipApplied removes the entries up to applied from an append, and clears its previous entry, so that raft does not look
-// for one that may be compacted. It also caps the commit index as limitAppend does, because a leader below the floor, which may not,
-// can connect until this node has dialed it.
+// for one that may be compacted. It also caps the commit index as limitAppend does. A leader that is too old to be a peer
+// (see "The floor" in ../../DESIGN.md) may not cap it, and can connect until this node has dialed it and learned its release.
 func skipApplied(req *raft.AppendEntriesRequest, applied uint64) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 	if req.PrevLogEntry > applied {

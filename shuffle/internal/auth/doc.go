@@ -1,4 +1,5 @@
-// Package auth implements the server side of Spark's two authentication methods, and their optional encryption:
+// Package auth secures the connections of the shuffle service. It implements Spark's two authentication methods, with their
+// optional encryption:
 //
 //   - SASL DIGEST-MD5 (spark.authenticate), with or without the auth-conf
 //     encryption of RFC 2831, here with 3DES, the cipher that Java's client
@@ -11,9 +12,11 @@
 //
 // A [Handshake] receives the bodies of a connection's first RPCs and returns the
 // responses. When it is done, its [Session] names the application that the
-// connection belongs to, and contains the [Channel] that encrypts it, if any. The
-// package does no I/O. [Client] is the client side.
+// connection belongs to, and contains the [Channel] that encrypts it, if any. A
+// handshake does no I/O. [Client] is the client side.
 //
 // A wrong secret and an unknown application return the same error, so nobody can
 // probe for application ids.
+//
+// Spark 4 can also use TLS for RPC. [ReadTLS] reads its settings, and [TLSServer] and [TLSClient] make the connections.
 package auth

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 )
 
 // This file has the end of an application's life: heartbeats postpone it, Expired detects it, and Remove turns the
@@ -209,10 +209,14 @@ func (r *Registry) Pending() []Removal {
 	return out
 }
 
-// Done drops a pending removal, after the caller has deleted its directory or decided to keep it.
+// Done drops a pending removal, after the caller has deleted its directory or decided to keep it. It does nothing if
+// another removal of the same path has replaced this one since Pending returned it.
 func (r *Registry) Done(removal Removal) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
+	if r.removals[removal.Dir] != removal { // writeMu suffices for reading, because every change holds it
+		return nil
+	}
 	if err := r.storeOrDefer(changes{{bucketRemovals, removal.Dir}: nil}); err != nil {
 		return err
 	}

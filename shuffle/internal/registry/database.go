@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 )
 
 // The buckets of the database. Values are JSON.
@@ -222,7 +222,7 @@ func (d *database) commit() error {
 	return nil
 }
 
-// write stores the unsaved records in tx, along with the format version and the transaction's ID.
+// write stores the unsaved records in tx, along with the format version.
 func (d *database) write(tx *bbolt.Tx) error {
 	for k := range d.unsaved {
 		bucket, err := tx.CreateBucketIfNotExists([]byte(k.bucket))

@@ -7,8 +7,9 @@
 // applications that have been silent for longer than their timeout.
 // [Registry.Remove] forgets an application and, in the same transaction,
 // schedules its directories for deletion, so a crash between the two neither
-// leaks the files nor deletes them twice. Directories that another application
-// has also registered are kept until the last of these applications is removed.
+// leaks the files nor deletes them twice. No two applications can register the
+// same directory. One that contains a registered directory, or lies inside one,
+// must not be deleted; see [Registry.Claimed].
 //
 // After a restart, heartbeats may never resume, because Spark's Mesos client
 // does not notice that its connection has broken. So an application restored

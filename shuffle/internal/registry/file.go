@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
 )
 
 // This file keeps a damaged database from taking the service down. bbolt trusts its file: it reacts to damage with a
@@ -54,7 +53,7 @@ func (f *file) transact(writable bool, do func(*bbolt.Tx) error) (err error) {
 	if f.closed {
 		return berrors.ErrDatabaseNotOpen
 	}
-	if fault := boltcheck.Recover(func() error { err = f.runTx(writable, do); return nil }); fault != nil {
+	if fault := durable.RecoverBolt(func() error { err = f.runTx(writable, do); return nil }); fault != nil {
 		// bbolt has panicked. Abandon the DB, because closing it would wait for locks that it still holds.
 		f.db = nil
 		// An I/O error in the mapped file causes a memory fault too, so only a readable file counts as damaged.
@@ -108,7 +107,7 @@ func (f *file) verifyOpenFile() error {
 	if f.isUnlinked() {
 		return fmt.Errorf("%w: it was deleted or replaced", errDamaged)
 	}
-	if boltcheck.File(f.path) == nil {
+	if durable.CheckBoltFile(f.path) == nil {
 		return nil
 	}
 	_, err := f.verifyContents() // slower, but tells damage from I/O errors
@@ -122,7 +121,7 @@ func (f *file) verifyContents() (size int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if size, err = boltcheck.Bytes(data); err != nil {
+	if size, err = durable.CheckBoltBytes(data); err != nil {
 		return 0, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	return size, nil

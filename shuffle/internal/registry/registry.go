@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/blocks"
 )
 
 // Errors of a Registry. They are wrapped with details that clients may see.

@@ -391,3 +391,22 @@ func TestDamagedRecordsAreNotRestored(t *testing.T) {
 	apps, _ := mustOpen(t, cfg).Counts()
 	assert.Equal(t, "the applications", apps, 0)
 }
+
+func TestDoneKeepsALaterRemovalOfTheSamePath(t *testing.T) {
+	cfg := Config{Path: filepath.Join(t.TempDir(), "r.db")}
+	r := mustOpen(t, cfg)
+	registerAndRemove := func(app string) []Removal {
+		register(t, r, app, "1", "/d/blockmgr-1")
+		assert.Must(r.Remove(app, true))
+		return r.Pending()
+	}
+	first, second := registerAndRemove("first"), registerAndRemove("second")
+	assert.NoError(t, r.Done(first[0]))
+	if got := r.Pending(); !slices.Equal(got, second) {
+		t.Errorf("pending removals = %+v, want %+v", got, second)
+	}
+	r.Close()
+	if got := mustOpen(t, cfg).Pending(); !slices.Equal(got, second) {
+		t.Errorf("pending removals after a restart = %+v, want %+v", got, second)
+	}
+}

@@ -88,8 +88,8 @@ func newAgentPause() *cobra.Command {
 			cluster, err := cl.PauseAgent(ctx, args[0], note)
 			return showAgentChange(cluster, err, asJSON, args[0]+" gets no new drivers or executors")
 		})
-	c.Long = `Takes an agent, or all agents of a host, out of service until 'agents resume'. What runs there goes on. A job that fits
-no other agent waits.`
+	c.Long = `Takes an agent, or all agents of a host, out of service until 'agents resume'. Tasks that are already running there
+continue. A job that fits no other agent waits.`
 	c.Example = "  ha-dispatcher agents pause agent-17 --note 'replacing a disk'"
 	c.Flags().StringVar(&note, "note", "", "reason to show in 'agents', and to users whose drivers are waiting")
 	cli.Optional(c.Flags(), "note")

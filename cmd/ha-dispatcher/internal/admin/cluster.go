@@ -132,9 +132,9 @@ func newClusterEvents() *cobra.Command {
 				}
 			})
 		})
-	c.Long = `Shows elections, lost and recovered connections to nodes and Mesos, lost agents, a full queue, and most
-changes that users make, but no submissions. The latest event comes last; with --json, it comes first.
-This works without a leader.`
+	c.Long = `Shows the cluster's events, such as elections, lost and recovered connections, lost agents, and a full queue. Most
+changes that users make are shown too, but submissions are not. The latest event comes last, or first with --json. The command
+works without a leader.`
 	c.Example = "  ha-dispatcher cluster events -o wide"
 	c.Flags().StringVarP(&output, "output", "o", "", "wide: also show the values that each change has set")
 	cli.Optional(c.Flags(), "output")

@@ -21,7 +21,7 @@ import (
 
 // This file connects the subcommands of 'cluster' to the servers.
 
-// connect returns the command that reaches the servers of the flags. It sends no request yet.
+// connect returns a nodeadmin.Command for the servers that the flags name. It sends no request yet.
 func connect(cf *cli.ClientFlags) (nodeadmin.Command, error) {
 	cfg, err := cf.Config()
 	if err == nil {
@@ -98,7 +98,7 @@ func (p protocol) FetchStatus(ctx context.Context, server string) (st nodeadmin.
 // Send implements nodeadmin.Protocol.
 func (p protocol) Send(ctx context.Context, servers []string, op *nodeadmin.Operation, r nodeadmin.Request) (response []byte, err error) {
 	p.Servers = servers
-	if op != nodeadmin.Restore { // that needs a voter, which behind a proxy only a series of attempts finds
+	if op != nodeadmin.Restore { // a restore needs a voter, and behind a proxy it may take several attempts to reach one
 		p.RetryFor = -1
 	}
 	err = cli.WithConfig(p.Config, func(cl *client.Client) (err error) {

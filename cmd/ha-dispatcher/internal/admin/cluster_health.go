@@ -25,7 +25,8 @@ import (
 func newHealth() *cobra.Command {
 	c := clusterCommand("health", "Report whether the cluster accepts submissions, and how many nodes it can lose", cobra.NoArgs,
 		reportHealth)
-	c.Long = `Reports whether the cluster accepts submissions, how many nodes it can lose, and all problems. The exit code is:
+	c.Long = `Reports whether the cluster accepts submissions and how many nodes it can lose, and lists any problems. The exit
+code is:
 
   0  healthy
   1  something is wrong, but submissions are accepted

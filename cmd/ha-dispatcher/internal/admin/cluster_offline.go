@@ -22,11 +22,11 @@ func newRepair() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "repair --offline DIR --node-id ID",
 		Short: "Set the damaged data of a stopped node aside, so that it copies that of the others",
-		Long: `Sets the data of a stopped node aside, so that it copies the data of the others when it starts. Use this if a node
-does not start because a file is damaged.
+		Long: `Moves the data of a stopped node aside, so that the node gets a fresh copy from the other nodes when it starts. Use
+this if a node does not start because a file is damaged.
 
 First check with 'cluster health' that the other nodes have a leader, because they must have everything that this node
-has acknowledged. If they are lost for good, you need 'cluster recover' instead.
+has acknowledged. If those nodes are lost for good, you need 'cluster recover' instead.
 
 The old data moves to DIR/set-aside-NUMBER, and 'cluster health' warns until you delete it. To get it back, see
 'Undo a repair' in docs/runbooks.md.`,
@@ -56,22 +56,21 @@ func newRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover --offline DIR --peers id=raftaddr,… --yes",
 		Short: "Turn a stopped node into a new cluster after the majority is lost",
-		Long: `Turns a surviving node into a new cluster. Use this only if a majority of the nodes will never come back, or has lost its
-data. If a node is just slow to come back, wait for it.
+		Long: `Turns a surviving node into a new cluster. Use this only if a majority of the nodes will never come back, or have lost
+their data. If a node is just slow to come back, wait for it.
 
 First make sure that the lost nodes cannot start again with their data: until they hear from the recovered node, they
 would carry on as the old cluster.
 
-Never recover a node that was removed from a cluster that still runs. Of several survivors, pick the
-one with the highest term, and break ties by the highest log entry.
+Never recover a node that was removed from a cluster that still runs. If several nodes survive, pick the one with the highest
+Raft term. If the terms are equal, pick the one with the highest log index.
 
-Whatever this node has missed is lost: the cluster stays paused until 'cluster resume', which kills the drivers that it doesn't know.
-Revoked tokens may be valid again.
-Requests that were never acknowledged may take effect. Follow 'Recover from quorum loss' in docs/runbooks.md, and then
-'After going back in time'.
+Changes that never reached this node are lost. The cluster stays paused until you run 'cluster resume', which kills any
+drivers that the cluster doesn't know. Revoked tokens may be valid again. Requests that were never acknowledged may take
+effect. Follow 'Recover from quorum loss' in docs/runbooks.md, and then 'After going back in time'.
 
-To rehearse on copies of the data directories, add --drill for each of them. Without it, the copies can stop the real
-cluster's nodes, and take its framework.`,
+To rehearse on copies of the data directories, recover each copy with --drill. Otherwise, the copies can stop the real
+cluster's nodes, and take over its Mesos framework.`,
 		Example: `  # Stop all survivors, and see on each where its log ends
   ha-dispatcher cluster members --offline /var/lib/ha-dispatcher
 

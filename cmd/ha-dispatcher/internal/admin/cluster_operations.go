@@ -45,15 +45,15 @@ first. It is also refused if the node has the only copy of an uploaded file.`)
 func newReinstate() *cobra.Command {
 	c := operationCommand(nodeadmin.Reinstate, new(nodeadmin.Request), cobra.NoArgs, "reinstate --yes",
 		"Take the framework back from another cluster, or after 'migrate --rollback'",
-		`Puts a retired cluster back to work. A cluster is retired by 'migrate --rollback', or when it yields its Mesos framework to
-a copy of itself, such as a restored backup.
-The cluster connects to Mesos again, and continues where it stopped. It kills the drivers that it does not know.
+		`Puts a retired cluster back to work. A cluster is retired by 'migrate --rollback', or when it gives up its Mesos framework to
+a copy of itself, such as a restored backup. The reinstated cluster connects to Mesos again, and continues where it stopped.
+It kills the drivers that it does not know.
 
-If the cluster has yielded, follow 'Choose between two clusters' in docs/runbooks.md. The command also connects a cluster
-that was restored or recovered with --drill.
+If the cluster gave up its framework, follow 'Choose between two clusters' in docs/runbooks.md. The command also connects a
+cluster that was restored or recovered with --drill.
 
-If Mesos is too slow to say which cluster owns the framework, the command confirms that this cluster owns it;
-see 'Confirm the owner'.
+If Mesos is too slow to report which cluster owns the framework, use the command to confirm that this cluster is the owner;
+see 'Confirm the owner' in docs/runbooks.md.
 
 After a rollback, use this only if Spark's dispatcher has not run since. If it has, migrate again, as docs/migration.md
 describes. If you reinstate instead, the cluster also repeats the drivers that you submitted to Spark's dispatcher.`)
@@ -66,7 +66,7 @@ describes. If you reinstate instead, the cluster also repeats the drivers that y
 func newLiftRefusal() *cobra.Command {
 	c := operationCommand(nodeadmin.LiftRefusal, new(nodeadmin.Request), cobra.NoArgs, "lift-refusal --yes",
 		"Accept new work for 15 minutes although the memory is full",
-		`Makes the leader accept submissions for 15 minutes, or until another node leads, although a node's memory is full.
+		`Makes the leader accept submissions although a node's memory is full. This lasts for 15 minutes, or until the leader changes.
 The nodes may then be killed for lack of memory. See 'Free a full cluster' in docs/runbooks.md.`)
 	c.Example = "  ha-dispatcher cluster lift-refusal --yes"
 	return c
@@ -77,7 +77,7 @@ func newTransfer() *cobra.Command {
 	c := operationCommand(nodeadmin.Transfer, new(nodeadmin.Request), cobra.MaximumNArgs(1), "transfer [NODE-ID]",
 		"Transfer leadership to another node",
 		`Makes another node the leader. Without NODE-ID, a voting node that has the whole log takes over.
-Healthy nodes that could do the leader's work, such as reaching Mesos, are preferred.`)
+The cluster prefers a healthy node that can do the leader's work, for example one that can reach Mesos.`)
 	c.Example = "  ha-dispatcher cluster transfer n2"
 	return c
 }

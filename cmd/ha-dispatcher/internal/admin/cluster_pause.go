@@ -20,8 +20,8 @@ import (
 func newPause() *cobra.Command {
 	c := operationCommand(&nodeadmin.Operation{Name: "pause"}, new(nodeadmin.Request), cobra.NoArgs, "pause",
 		"Hold back waiting drivers and schedules, as after a restore",
-		`Pauses the cluster until 'cluster resume'. It launches none of the drivers that it has now, starts no scheduled run, and kills
-no task that it does not know. Running drivers go on, and new submissions and kills work.`)
+		`Pauses the cluster until 'cluster resume'. A paused cluster does not launch its existing drivers, start scheduled runs, or
+kill unknown tasks. Running drivers continue, and you can still submit and kill drivers.`)
 	c.Example = "  ha-dispatcher cluster pause"
 	return c
 }
@@ -50,10 +50,11 @@ func newResume() *cobra.Command {
 			return err
 		})
 	c.Long = `A cluster is paused after a restore, a recovery or 'cluster pause'. This command lists the drivers that would start, and the
-tasks that would be killed because the cluster does not know them. Without --yes, it changes nothing, and fails if the cluster is paused.
+tasks that would be killed because the cluster does not know them. Without --yes, a paused cluster stays paused, and the
+command fails.
 
-After a restore, a listed driver may have run already, or may have been killed. Drop it with 'kill' before you resume.
-See 'After going back in time' in docs/runbooks.md.`
+After a restore, a listed driver may have run already, or may have been killed. Remove such drivers with 'kill' before you
+resume. See 'After going back in time' in docs/runbooks.md.`
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to start and kill what is listed")
 	c.Example = `  # Review the list, drop a driver that has run already, and resume
   ha-dispatcher cluster resume
@@ -62,7 +63,8 @@ See 'After going back in time' in docs/runbooks.md.`
 	return c
 }
 
-// awaitResumePlan gives a cluster that has just been restored ten seconds to hear from Mesos.
+// awaitResumePlan returns what resuming would do. It waits up to ten seconds for a complete plan, because a cluster that has
+// just been restored has yet to hear from Mesos.
 func awaitResumePlan(ctx context.Context, cl *client.Client) (*api.ResumePlan, error) {
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		plan, err := cl.ResumePlan(ctx)

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -55,7 +55,7 @@ func TestEveryClusterCommandRefusesServersOfDifferentClusters(t *testing.T) {
 			t.Errorf("%s: got exit code %d and %q, want a refusal", line, code, out)
 		}
 	}
-	servers = port.Addr(t) + "," + answering(t, `"id":"B","problem":"it was removed"`) + "," + sound
+	servers = netutil.ReserveAddr(t) + "," + answering(t, `"id":"B","problem":"it was removed"`) + "," + sound
 	if code, out := command(t, "cluster", "health", "--server", servers); code != cli.ExitOK {
 		t.Errorf("beside a dead and a removed server: got exit code %d and %q, want 0", code, out)
 	}

@@ -39,8 +39,8 @@ func newMigrate() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate --from-zookeeper zk://HOST:2181[,…][/CHROOT]",
 		Short: "Migrate the framework and drivers of Spark's dispatcher",
-		Long: `Moves you from Spark's dispatcher to a new cluster, while the drivers keep running. It copies the state that the old
-dispatcher keeps in ZooKeeper (spark.deploy.recoveryMode=ZOOKEEPER), and changes nothing there.
+		Long: `Migrates from Spark's dispatcher to a new cluster, while the drivers keep running. The command copies the state that
+the old dispatcher keeps in ZooKeeper (spark.deploy.recoveryMode=ZOOKEEPER), and changes nothing there.
 
 First start the nodes with --conf spark.mesos.dispatcher.awaitMigration=true, and stop the old dispatcher. You can safely
 repeat the command. It fails if the old dispatcher has changed its drivers in ZooKeeper since they were imported.
@@ -68,10 +68,11 @@ submissions and stays disconnected from Mesos.`,
 		"skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&f.rollback, "rollback", false,
-		"print the deletions for zkCli.sh that let the old dispatcher resume, and list the drivers that it won't know")
+		"print the zkCli.sh delete commands that let the old dispatcher resume, and list the drivers that it won't know about")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
 	fl.BoolVar(&f.retire, "retire", false, "with --rollback, retire the cluster even if it is connected to Mesos")
-	fl.StringVar(&f.submissionsDir, "save-submissions", "", "with --rollback, save the submissions that must be repeated in this directory")
+	fl.StringVar(&f.submissionsDir, "save-submissions", "", "with --rollback, "+
+		"directory in which to save the submissions that you must repeat")
 	cli.GroupFlags(c, "The old dispatcher", "from-zookeeper", "zk-dir", "mesos", "conf", "properties-file")
 	cli.GroupFlags(c, "Migrating", "dry-run", "quarantine", "force", "json")
 	cli.GroupFlags(c, "Going back", "rollback", "retire", "save-submissions")
@@ -100,7 +101,7 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		if f.rollback {
 			return f.printRollback(ctx, o, cl)
 		}
-		report, err := zkmigrate.Run(ctx, o, cl)
+		report, err := zkmigrate.Run(ctx, o, zkmigrate.Nodes{Client: cl})
 		if err == nil && !report.Already {
 			// This request only serves a warning, so its failure must not fail the migration.
 			if c, err := cl.Cluster(ctx); err == nil {
@@ -149,7 +150,7 @@ func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, c
 	o.MasterOf = f.masterOf
 	o.Retire = f.retire
 	o.Submissions = f.submissionsDir
-	r, err := zkmigrate.PlanRollback(ctx, o, cl)
+	r, err := zkmigrate.PlanRollback(ctx, o, zkmigrate.Nodes{Client: cl})
 	if err != nil {
 		return err
 	}
@@ -164,9 +165,12 @@ func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, c
 func (f *migrateFlags) masterOf(ctx context.Context, member api.ClusterNode) (master string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	direct := f.client
+	direct, err := f.client.Config()
+	if err != nil {
+		return "", err
+	}
 	direct.Servers = []string{member.REST}
-	err = cli.WithClient(&direct, func(cl *client.Client) error {
+	err = cli.WithConfig(direct, func(cl *client.Client) error {
 		c, err := cl.Cluster(ctx)
 		if err == nil {
 			master = c.ConfiguredMaster

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node/tlsfiles"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmaster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -32,8 +32,8 @@ type migrateMesosFlags struct {
 }
 
 func (f *migrateMesosFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.master, "mesos", "", "Mesos master, as for serve --master, or http://PRINCIPAL:SECRET@HOST:PORT; the command asks it "+
-		"whether the old dispatcher is still connected, and for its principal, role and user")
+	fl.StringVar(&f.master, "mesos", "", "Mesos master, as for serve --master, or http://PRINCIPAL:SECRET@HOST:PORT; "+
+		"used to check whether the old dispatcher is still connected, and to look up its principal, role and user")
 	fl.StringVar(&f.properties.File, "properties-file", "", "file with the credentials for --mesos, as for serve; "+
 		"or set $SPARK_MESOS_PRINCIPAL and $SPARK_MESOS_SECRET or $SPARK_MESOS_SECRET_FILE")
 	fl.StringArrayVar(&f.properties.Conf, "conf", nil, "credentials for --mesos as KEY=VALUE: "+
@@ -109,9 +109,9 @@ func cutCredentials(master string) (address string, properties map[string]string
 		return master, nil
 	}
 	principal, secret, hasSecret := strings.Cut(parts[2], ":")
-	properties = map[string]string{mesosutil.CredentialsPrincipalKey: percent.Decode(principal)}
+	properties = map[string]string{mesosutil.CredentialsPrincipalKey: netutil.DecodePercent(principal)}
 	if hasSecret {
-		properties[mesosutil.CredentialsSecretKey] = percent.Decode(secret)
+		properties[mesosutil.CredentialsSecretKey] = netutil.DecodePercent(secret)
 	}
 	return parts[1] + parts[3], properties
 }
@@ -130,7 +130,7 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 		hosts[i] = scheme + "://" + h
 	}
 	if m.ZooKeeper {
-		detector, err := zkmaster.New(m, zkmaster.Options{HTTPS: scheme == "https"})
+		detector, err := zookeeper.NewDetector(m, zookeeper.DetectorOptions{HTTPS: scheme == "https"})
 		if err != nil {
 			return zkmigrate.Framework{}, err
 		}
@@ -146,7 +146,7 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 // newMesosHTTPClient returns an HTTP client for Mesos, and the scheme for masters whose address has none. Like the nodes, it
 // takes its TLS settings from libprocess' environment variables.
 func newMesosHTTPClient() (c *http.Client, scheme string, err error) {
-	tlsConfig, err := tlsfiles.ForMesos(os.LookupEnv, slog.Default())
+	tlsConfig, err := node.MesosTLS(os.LookupEnv, slog.Default())
 	if err != nil {
 		return nil, "", err
 	}
@@ -154,6 +154,6 @@ func newMesosHTTPClient() (c *http.Client, scheme string, err error) {
 	if tlsConfig != nil {
 		scheme = "https"
 	}
-	transport := &http.Transport{TLSClientConfig: mesostls.Compatible(tlsConfig), Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{TLSClientConfig: certs.ForMesos(tlsConfig), Proxy: http.ProxyFromEnvironment}
 	return &http.Client{Transport: transport}, scheme, nil
 }

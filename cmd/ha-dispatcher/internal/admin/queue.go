@@ -72,12 +72,11 @@ func newQueueList() *cobra.Command {
 priority, and then in the order in which they were submitted. HELD counts the drivers that wait because the queue is
 paused or has reached a limit.
 
-With spark.mesos.dispatcher.fairShares, queues of equal priority take turns instead. --shares shows how much of the
-cluster each holds. The queue with the lowest share per weight is served first. If two queues differ by less than half a
-job, either may go first.
+With spark.mesos.dispatcher.fairShares, queues of equal priority take turns instead; see 'Let teams take turns' in
+docs/sharing.md.
 
-Applications can also run outside any queue. Their resources are printed on standard error, or with --json, as
-"outsideQueues" of the default queue.`
+Applications can also run outside any queue. The resources that they use are printed on standard error. With --json, they
+appear in the field "outsideQueues" of the default queue.`
 	c.Example = `  ha-dispatcher queue list
 
   # See the drivers in one queue

@@ -56,17 +56,17 @@ func newQueueAllow() *cobra.Command {
 	cli.GroupFlags(c, "Single users", "add", "remove")
 	cli.GroupFlags(c, "Settings of the queue", "private", "task-user", "stand-in")
 	cli.GroupFlags(c, "Checking and output", "dry-run", "yes", "json")
-	c.Long = `Lets only these users submit to a queue. That also covers resubmissions, schedules and applications. The list replaces
-the previous one, and applies to operators too. Clients without credentials cannot use a restricted queue. To add or remove
-individual users, use --add or --remove instead of a list. 'ha-dispatcher user list' shows who is allowed.
+	c.Long = `Lets only the listed users submit to a queue. The restriction also applies to resubmissions, schedules and
+applications, and to operators. The list replaces the previous one. Clients without credentials cannot use a restricted queue.
+'ha-dispatcher user list' shows who is allowed.
 
-If a user is no longer allowed, that user's schedules in the queue skip their runs. Existing drivers and applications
-continue, but if the queue has a --task-user, the drivers fail at their next launch. The command names these jobs, and
-asks first. In a script, it then needs --yes.
+If a user is no longer allowed, that user's schedules in the queue skip their runs. The user's existing drivers and
+applications continue. But if the queue has a --task-user, those drivers fail at their next launch. The command lists the
+affected jobs and asks for confirmation; in a script, add --yes.
 
---private and --task-user separate the queue's jobs from those of other teams. --stand-in lets its users act for each
-other, and can be set without repeating the list. All three stay in force until you change them. While any is set, you
-cannot open the queue to everybody with '*'.`
+--private and --task-user separate the queue's jobs from those of other teams. You can set --stand-in without repeating the
+list of users. These three settings stay in force until you change them. While any of them is set, you cannot open the queue
+to everybody with '*'.`
 	c.Example = `  ha-dispatcher queue allow urgent airflow ann
 
   # Hide the jobs from other users, and run them as the Unix user spark-finance

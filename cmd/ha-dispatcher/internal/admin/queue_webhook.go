@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // newQueueWebhook returns the 'queue webhook' command.
@@ -41,10 +41,10 @@ func newWebhookSet() *cobra.Command {
 			return cli.Show(asJSON, map[string]string{"secret": w.Secret}, func(out io.Writer) { fmt.Fprintln(out, w.Secret) })
 		})
 	c.Long = `Sets the URL that is called when a job of the queue fails for good or is stuck, and when a schedule misses a run.
-The webhook of '*' serves the queues that have none, unless they are private.
+If QUEUE is '*', the webhook applies to all queues that have no webhook of their own, except private queues.
 
-The URL is a secret, so it is read from a file, and never shown again. Without --secret-file, the command makes up the
-secret that signs the requests, and prints it.`
+The URL is a secret, so it is read from a file, and never shown again. Without --secret-file, the command generates the secret
+that signs the requests, and prints it.`
 	c.Example = `  ha-dispatcher queue webhook set etl --url-file slack.url
   ha-dispatcher queue webhook test etl`
 	c.Flags().StringVar(&urlFile, "url-file", "", "file with the URL, or /dev/stdin (required)")

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -52,16 +52,15 @@ func newLimit(kind string) *cobra.Command {
 			return setQuota(ctx, cl, q, asJSON)
 		})
 	c.Long = `Limits how much a ` + kind + ` can use at once. Drivers over a limit wait without blocking others, and lowering
-a limit kills nothing. Limits that you don't name keep their values, and 0 removes one.
+a limit kills nothing. Limits that you don't name keep their values.
 
---running and --cores count only drivers. --total-cores and --total-memory also count the executors and tasks that
-the nodes launch; memory includes the overhead. Drivers that were submitted without authentication count only toward
-their queue's limits.`
+Executors and tasks count only if the nodes launch them. Memory includes the overhead. Drivers that were submitted without
+authentication count only toward their queue's limits.`
 	if kind == "user" {
 		c.Long += `
 
-The name '*' (quote it in the shell) sets the default for all users. A user's own limit replaces only that default. To
-exempt a user from one, give them a high value.`
+The name '*' (quote it in the shell) sets the default for all users. A user's own limit overrides only the default for that
+limit. To exempt a user from a default, give the user a high limit.`
 		c.Example = `  # Set a default for everybody, and give ann more
   ha-dispatcher user limit '*' --total-cores 16 --total-memory 64g
   ha-dispatcher user limit ann --total-cores 64 --total-memory 256g`
@@ -77,12 +76,11 @@ exempt a user from one, give them a high value.`
 	if kind == "queue" {
 		c.Long += `
 
-A guarantee is cores and memory that the queue can claim for its drivers, executors and tasks together. Others may borrow what the queue
-doesn't use, and lose executors when it needs them back.
+A guarantee is an amount of cores and memory that the queue is entitled to. Other queues may borrow the unused part. When the
+queue needs that part back, the borrowers' executors are preempted.
 
-Drivers and the last executor of an application are never taken away, so they can block a guarantee. --firm prevents
-that: other queues may then borrow guaranteed resources only for additional executors. To turn it off, use --firm=false, or remove the
-whole guarantee.
+Drivers and the last executor of an application are never preempted, so they can keep a queue from getting its guarantee.
+--firm prevents this. Removing the whole guarantee also turns --firm off.
 
 With spark.mesos.dispatcher.fairShares, busy queues of equal priority divide the cluster in the ratio of their weights.`
 		c.Example = `  ha-dispatcher queue limit etl --running 10 --total-cores 200
@@ -95,8 +93,8 @@ With spark.mesos.dispatcher.fairShares, busy queues of equal priority divide the
 		fl.StringVar(&f.guaranteedMemory, "guaranteed-memory", "",
 			"memory that the queue can take back from others, such as 64g; 0 removes the guarantee")
 		fl.BoolVar(&f.firm, "firm", false,
-			"lend nothing guaranteed to other queues' drivers and first executors; --firm=false turns that off")
-		fl.Float64Var(&f.weight, "weight", 0, "weight of the queue when queues take turns; 0 restores the default, which is 1")
+			"do not lend guaranteed resources to other queues' drivers and first executors; --firm=false turns this off")
+		fl.Float64Var(&f.weight, "weight", 0, "weight of the queue for fair shares; 0 restores the default, which is 1")
 		cli.GroupFlags(c, "Fair shares", "weight")
 	}
 	for _, name := range []string{"running", "cores", "total-cores", "total-memory", "guaranteed-cores", "guaranteed-memory"} {

@@ -37,7 +37,7 @@ func newSnapshotSave() *cobra.Command {
 because it contains the secrets of submissions. It is encrypted if the leader runs with --encryption-key-file.
 
 If FILE exists, it must be a backup. The command overwrites an earlier backup of the same cluster. If the existing backup
-may have data that the new one lacks, the command renames it instead, and prints the new name.`,
+may have data that the new one lacks, the command renames the existing file instead, and prints the new name.`,
 		Example: "  ha-dispatcher cluster snapshot save backup.snap",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -101,11 +101,12 @@ func newSnapshotRestore() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state with a backup",
-		Long: `Replaces the cluster's state with a backup. Running drivers go on. The cluster is then paused: 'cluster resume'
-starts the backup's waiting drivers, and kills those that were submitted later, except named runs that this cluster is running.
-Follow 'After going back in time' in docs/runbooks.md.
+		Long: `Replaces the cluster's state with a backup. Running drivers continue, and the cluster is paused until you run 'cluster
+resume'. Resuming starts the backup's waiting drivers, and kills the drivers that were submitted after the backup. It spares
+those with a --run-name that this cluster is running. Follow 'After going back in time' in docs/runbooks.md.
 
-The command first saves the present state in a hidden file beside FILE, and prints its name. If the cluster is empty, nothing is saved.
+The command first saves the present state in a hidden file next to FILE, and prints that file's name. If the cluster is empty,
+nothing is saved.
 
 Without --yes or --drill, the command only shows what the file contains. If the file is encrypted and the leader does not have the
 key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.
@@ -162,8 +163,7 @@ To check that a backup works, follow 'Test a backup' in docs/runbooks.md.`,
 }
 
 // warnIfIdle tells the operator that the restored cluster is paused, or is retired and so stays away from Mesos.
-// It ignores errors,
-// because the restore has already succeeded.
+// It ignores errors, because the restore has already succeeded.
 func warnIfIdle(ctx context.Context, conn nodeadmin.Command) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

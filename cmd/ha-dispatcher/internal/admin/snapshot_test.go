@@ -24,7 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
@@ -50,7 +50,8 @@ func backupServer(t *testing.T, restores *atomic.Int32) (flag string) {
 	})
 	mux.HandleFunc("GET /v1/cluster/snapshot", func(w http.ResponseWriter, r *http.Request) {
 		meta := raftstore.ArchiveMeta{Cluster: r.Host, Size: int64(len(r.URL.RawQuery)), Contents: raftstore.ArchiveContents{Omitted: 1}}
-		checksummed.WithChecksum(func(w io.Writer) error { return raftstore.WriteArchive(w, meta, strings.NewReader(r.URL.RawQuery)) })(w)
+		save := func(w io.Writer) error { return raftstore.WriteArchive(w, meta, strings.NewReader(r.URL.RawQuery)) }
+		httpclient.WithArchiveChecksum(save)(w)
 	})
 	mux.HandleFunc("POST /v1/cluster/restore", func(w http.ResponseWriter, r *http.Request) {
 		restores.Add(1)
@@ -226,23 +227,23 @@ func TestInspectCountsTheWorkInAnEncryptedBackup(t *testing.T) {
 		c := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{
 			Nodes: 1, Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = keys },
 		})
-		commit := func(number fsm.Number, body proto.Message) {
+		commit := func(number fsmpb.Number, body proto.Message) {
 			r := assert.Must(propose.WithRetry(c.Ctx(), c.Leader().Store(), number, propose.Stamp(time.Now(), "", ""), body))
 			assert.NoError(t, fsm.ResultError(r))
 		}
-		commit(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"})
+		commit(fsmpb.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"})
 		for range 6 {
-			commit(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{})
+			commit(fsmpb.NumberSubmitDriver, &fsmpb.SubmitDriver{})
 		}
 		var ids []string
 		for d := range c.Leader().Inside().State.View().Waiting {
 			ids = append(ids, d.ID)
 		}
-		commit(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[0]})
+		commit(fsmpb.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[0]})
 		for _, id := range ids[1:3] {
-			commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}})
+			commit(fsmpb.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}})
 		}
-		commit(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "a"})
+		commit(fsmpb.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "a"})
 		assert.NoError(t, c.Leader().Store().SaveSnapshot(c.Ctx(), &backup))
 	})
 	path := clitest.File(t, "backup", backup.String())

@@ -19,7 +19,7 @@ func newTLS() *cobra.Command {
 		Use:   "create NODE=HOST[,HOST...]...",
 		Short: "Create a CA, and a key and a certificate for each node",
 		Long: `Creates a CA, and a key and a certificate for each node. A certificate is valid for the node's
-id, its hosts and localhost, so you can use it on all three ports.
+id, its hosts and localhost, so you can use it for Raft, the REST API and the web UI.
 
 To renew certificates or to add nodes, run the command again with the same --dir. It keeps the CA.`,
 		Example: `  # Create the files for three nodes, and copy those of n1 to its host

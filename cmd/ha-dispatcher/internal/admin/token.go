@@ -85,11 +85,11 @@ func newTokenRenew() *cobra.Command {
 			}
 			return createToken(ctx, cl, api.NewToken{Name: args[1], Role: old.Role, User: old.User}, validDays, asJSON)
 		})
-	c.Long = `Creates the token NEW-NAME with the user and role of NAME, and prints its secret. Its clients keep their jobs and named
-runs. The old token stays valid until it expires or you revoke it.`
+	c.Long = `Creates the token NEW-NAME with the user and role of NAME, and prints its secret. Clients that switch to the new
+token still own their jobs and run names. The old token stays valid until it expires or you revoke it.`
 	c.Example = `  test -s ci-2.token || (umask 077
     ha-dispatcher token renew ci ci-2 > ci-2.token)`
-	c.Flags().IntVar(&validDays, "days", 0, "number of days until the token expires; 0 means never (default: as many as the old one had)")
+	c.Flags().IntVar(&validDays, "days", 0, "number of days until the token expires; 0 means never (default: the old token's lifetime)")
 	return c
 }
 

@@ -47,7 +47,8 @@ func newUsage() *cobra.Command {
 	c.Long = `Shows the core-hours and GiB-hours that jobs have held, including those that are still running, and how many jobs have started.
 By default, it shows the current month by queue. Days are in UTC, and the cluster keeps their totals for 13 months.
 
-Notes on standard error, and "missing" in JSON, say what is not counted, such as the executors of drivers without the plug-in.`
+Some usage is not counted, such as the executors of drivers that don't use the Spark plug-in. The command reports this on
+standard error, and in the JSON field "missing".`
 	c.Example = `  ha-dispatcher usage --month last
   ha-dispatcher usage --month 2026-01 --by queue,user --csv > january.csv
   ha-dispatcher usage --from 2026-01-05 --to 2026-01-11 --by day --user ann`
@@ -58,7 +59,7 @@ Notes on standard error, and "missing" in JSON, say what is not counted, such as
 	fl.StringVar(&q.By, "by", "queue", "one row for each queue, user, day or month; combine them with commas")
 	fl.StringVar(&q.Queue, "queue", "", "only this queue")
 	fl.StringVar(&q.User, "user", "", "only this user")
-	fl.BoolVar(&asCSV, "csv", false, "print CSV; a name that a spreadsheet could misread gets an apostrophe")
+	fl.BoolVar(&asCSV, "csv", false, "print CSV; names that a spreadsheet could misread are prefixed with an apostrophe")
 	cf.RegisterStale(c)
 	cli.CompleteWords(c, "by", query.UsageGroups)
 	cli.GroupFlags(c, "Filters", "month", "from", "to", "queue", "user")

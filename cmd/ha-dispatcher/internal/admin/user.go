@@ -20,7 +20,7 @@ import (
 
 // newUser returns the 'user' command. Its subcommand 'limit' is in quota.go, because 'queue' has the same one.
 func newUser() *cobra.Command {
-	c := &cobra.Command{Use: "user", Short: "Show and limit what users hold"}
+	c := &cobra.Command{Use: "user", Short: "Show and limit the resources that users use"}
 	c.AddCommand(newUserList(), newLimit("user"))
 	return c
 }

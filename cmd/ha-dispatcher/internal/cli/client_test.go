@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -18,7 +18,7 @@ import (
 func TestWithoutAServerTheErrorSaysHowToStartOne(t *testing.T) {
 	f := ClientFlags{}
 	f.RegisterWithoutJSON(new(cobra.Command))
-	f.Servers = []string{port.Addr(t)}
+	f.Servers = []string{netutil.ReserveAddr(t)}
 	const want = "start 'ha-dispatcher dev', name your servers with --server, or choose a cluster with 'ha-dispatcher context use'"
 	if _, err := f.Client(); !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("got %v, want advice on how to start or name a server", err)

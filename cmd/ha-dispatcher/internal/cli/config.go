@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -14,20 +15,19 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // This file reads the two kinds of configuration files: those with a command's flags, and those with Spark properties.
 
 // ApplyConfigFile sets flags from the file at path, except for those that the command line has set. The keys in the
 // file must be flags of known, a fresh command that is used only to validate them. Any problem with the file is a usage
-// error. The File is nil only if it could not be read.
-func ApplyConfigFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*configfile.File, error) {
+// error. The ConfigFile is nil only if the file could not be read.
+func ApplyConfigFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*ConfigFile, error) {
 	normalizeValues(known) // ApplyConventions has not seen this command
-	file, err := configfile.Apply(path, flags, known, checkSetting)
+	file, err := ApplyConfig(path, flags, known, checkSetting)
 	if err != nil {
 		return file, WithExitCode(ExitUsage, err)
 	}
@@ -70,7 +70,7 @@ func (f *PropertyFlags) Load() (sparkconf.Conf, error) {
 	for _, source := range []map[string]string{props, system, overrides} {
 		sparkconf.NormalizeDaemon(source)
 	}
-	err := errors.Join(setting.Blame(fileErr, "properties-file"), systemErr, setting.Blame(confErr, "conf"))
+	err := errors.Join(console.BlameSettings(fileErr, "properties-file"), systemErr, console.BlameSettings(confErr, "conf"))
 	return sparkconf.New(props).With(system).With(overrides), err
 }
 
@@ -80,11 +80,22 @@ func SplitKeyValue(option, text, form string) (key, value string, err error) {
 	key, value, found := strings.Cut(text, "=")
 	switch {
 	case !found || key == "":
-		return "", "", UsageError("%s %s: must be %s", option, text, form)
+		return "", "", UsageError("%s %s: must be %s", option, withoutValue(text), form)
 	case strings.ContainsFunc(key, unicode.IsSpace):
-		return "", "", UsageError("%s %q: must be %s, without white space before the =", option, key, form)
+		return "", "", UsageError("%s %q: must be %s, without white space before the =", option, withoutValue(key), form)
 	}
 	return key, value, nil
+}
+
+// leadingKey matches the key at the start of a malformed pair, and the separator after it.
+var leadingKey = regexp.MustCompile(`^\s*[\pL\pN_.-]*\s*[=:]?`)
+
+// withoutValue returns a malformed pair for an error. It replaces everything after the key, which may be a secret, with "…".
+func withoutValue(text string) string {
+	if key := leadingKey.FindString(text); key != text {
+		return key + "…"
+	}
+	return text
 }
 
 // Path returns the properties file that Load reads, or "" if there is none.

@@ -25,3 +25,24 @@ func TestDaemonPropertiesHaveTheSyntaxOfFlags(t *testing.T) {
 	assert.NoError(t, err)
 	assert.Equal(t, "from the JVM options", memory, 1536<<20)
 }
+
+func TestTheErrorForAMalformedPairDoesNotShowItsValue(t *testing.T) {
+	for text, want := range map[string]string{
+		"spark.mesos.secret hunter2":   "--conf spark.mesos.secret …: must be KEY=VALUE",
+		"spark.mesos.secret:hunter2":   "--conf spark.mesos.secret:…: must be KEY=VALUE",
+		"spark.mesos.secret hunter2==": `--conf "spark.mesos.secret …": must be KEY=VALUE, without white space`,
+		"spark.mesos.secret =hunter2":  `--conf "spark.mesos.secret ": must be KEY=VALUE, without white space`,
+		"=hunter2":                     "--conf =…: must be KEY=VALUE",
+	} {
+		_, _, err := SplitKeyValue("--conf", text, "KEY=VALUE")
+		assert.Contains(t, err, want)
+	}
+}
+
+func TestTheErrorForAPropertyInAFileOfFlagsDoesNotShowItsValue(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "node.conf")
+	assert.NoError(t, os.WriteFile(path, []byte("spark.mesos.secret hunter2==\n"), 0o600))
+	_, err := ApplyConfigFile(path, newContextAdd().Flags(), newContextAdd())
+	assert.Contains(t, err, `unknown key "spark.mesos.secret"`)
+	assert.NotContains(t, err, "hunter2")
+}

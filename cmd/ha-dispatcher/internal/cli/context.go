@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // A context is a named cluster: a file with connection flags and --upload, in the format of 'serve --config'. The
@@ -28,7 +28,7 @@ func NewContextCommand() *cobra.Command {
 credentials, so that you don't have to type them each time.
 
 To use another context for one command, add --context or set $HA_DISPATCHER_CONTEXT. With --server or
-$HA_DISPATCHER_SERVERS, commands ignore the default.`,
+$HA_DISPATCHER_SERVERS, commands ignore the default context.`,
 		Example: `  # Name a cluster, make it the default, and check the result
   ha-dispatcher context add prod --server h1:7077,h2:7077,h3:7077
   ha-dispatcher context use prod

@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // Credentials name the files with which a client authenticates itself and the servers. All are optional.
@@ -30,8 +29,8 @@ func (c *Credentials) Load() (token string, conf *tls.Config, err error) {
 
 // readToken returns the first token in a file.
 func readToken(path string) (string, error) {
-	token, err := tokenfile.First(path)
-	if errors.Is(err, tokenfile.ErrEmpty) {
+	token, err := textfile.FirstToken(path)
+	if errors.Is(err, textfile.ErrNoTokens) {
 		err = fmt.Errorf("%w; 'ha-dispatcher token create' prints a token to put there", err)
 	}
 	return token, err

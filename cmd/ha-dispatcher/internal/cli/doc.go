@@ -6,6 +6,7 @@
 //     through [Plain].
 //   - Exit codes: return [UsageError] or [WithExitCode]; any other error means [ExitFailed].
 //   - Flags: another flag is refused as a value, and so is an empty one, unless the flag is [Optional].
+//   - Files of flags: [ApplyConfig] sets a command's flags from a configuration file.
 //   - Consent: a command that would do harm by mistake calls [Consent] first.
 //   - Help: [GroupFlags] and [GroupCommands] divide long lists. Descriptions are wrapped to fit the terminal, except
 //     for indented code. In examples, put each comment on its own line, because only those lines are wrapped.

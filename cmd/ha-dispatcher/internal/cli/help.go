@@ -64,8 +64,11 @@ func describeCompletion(c *cobra.Command) {
 }
 
 // Description returns the text that the help of a command starts with. Blank lines separate its paragraphs, and indented
-// lines keep their line breaks.
+// paragraphs keep their line breaks.
 func Description(c *cobra.Command) string { return cmp.Or(c.Long, c.Short+".") }
+
+// isIndented reports whether a paragraph of a description is code or a list of terms.
+func isIndented(paragraph string) bool { return strings.HasPrefix(paragraph, "  ") }
 
 // HasOwnAction reports whether c does more than list its subcommands. Runnable alone cannot tell, because enforceUsage
 // makes every command runnable.

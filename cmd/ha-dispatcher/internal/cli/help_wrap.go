@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"go/doc/comment"
 	"os"
 	"regexp"
 	"strconv"
@@ -35,23 +36,12 @@ func helpWidth() int {
 // textWidth returns the number of columns that text occupies, assuming one for each rune.
 func textWidth(text string) int { return utf8.RuneCountInString(text) }
 
-// wrap breaks text between its words into lines of at most width columns. The first line starts with firstPrefix,
-// and the others with indent. A word that is too long is not broken.
+// wrap breaks text between its words into lines of at most width columns. The first line starts with firstPrefix, and the
+// others with indent, which must be at least as wide. A word that is too long is not broken.
 func wrap(firstPrefix, indent, text string, width int) string {
-	var b strings.Builder
-	line := firstPrefix
-	for i, word := range strings.Fields(text) {
-		switch {
-		case i == 0:
-			line += word
-		case textWidth(line)+1+textWidth(word) > width:
-			b.WriteString(line + "\n")
-			line = indent + word
-		default:
-			line += " " + word
-		}
-	}
-	return b.String() + line + "\n"
+	printer := comment.Printer{TextPrefix: indent, TextWidth: width - textWidth(indent)}
+	paragraph := &comment.Paragraph{Text: []comment.Text{comment.Plain(text)}}
+	return firstPrefix + strings.TrimPrefix(string(printer.Text(&comment.Doc{Content: []comment.Block{paragraph}})), indent)
 }
 
 // listedTerm matches the start of an indented line that explains a term, as in "  missed    no node was able to start it".
@@ -60,26 +50,23 @@ var listedTerm = regexp.MustCompile(`^ {2}\S+ {2,}`)
 // wrapDescription fills the paragraphs of a command's description, and wraps the lines that match listedTerm. Other
 // indented lines are code, and stay as they are.
 func wrapDescription(text string, width int) string {
-	var b, paragraph strings.Builder
-	flush := func() {
-		if paragraph.Len() > 0 {
-			b.WriteString(wrap("", "", paragraph.String(), width))
-			paragraph.Reset()
+	var b strings.Builder
+	for i, paragraph := range strings.Split(text, "\n\n") {
+		if i > 0 {
+			b.WriteString("\n")
 		}
-	}
-	for line := range strings.SplitSeq(text, "\n") {
-		if line != "" && !strings.HasPrefix(line, "  ") {
-			paragraph.WriteString(line + " ")
+		if !isIndented(paragraph) {
+			b.WriteString(wrap("", "", paragraph, width))
 			continue
 		}
-		flush()
-		if term := listedTerm.FindString(line); term != "" {
-			b.WriteString(wrapTerm(term, line[len(term):], width))
-		} else {
-			b.WriteString(line + "\n")
+		for line := range strings.SplitSeq(paragraph, "\n") {
+			if term := listedTerm.FindString(line); term != "" {
+				b.WriteString(wrapTerm(term, line[len(term):], width))
+			} else {
+				b.WriteString(line + "\n")
+			}
 		}
 	}
-	flush()
 	return b.String()
 }
 

@@ -35,7 +35,7 @@ func (l *Limit) Rows(mayCut bool) (int, error) {
 	return l.rows, nil
 }
 
-// NoteRest says how many rows are left out, unless the user has asked for that. Only then does it call count.
+// NoteRest prints how many rows were left out to fit a terminal. It calls count only if Rows has chosen that limit, and not the user.
 func (l *Limit) NoteRest(count func() (int, error)) error {
 	if !l.cut {
 		return nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 )
 
 // This file runs a command line, and turns mistakes in its flags, arguments and subcommands into usage errors that read
@@ -27,8 +27,10 @@ func Run(ctx context.Context, newRoot func() *cobra.Command, args []string, stde
 		err = root.ExecuteContext(ctx)
 	}
 	if err != nil && err.Error() != "" {
+		// Any error that quotes an argument or a setting may quote a URL. Without a pattern, Text hides only the credentials in URLs.
+		text := redact.Text(nil, err.Error())
 		// A server has replaced stderr with its log, so that a blocked log cannot keep it from exiting.
-		fmt.Fprintln(root.ErrOrStderr(), "Error:", PlainLines(err.Error())) // the error may contain a driver's output
+		fmt.Fprintln(root.ErrOrStderr(), "Error:", PlainLines(text)) // the error may contain a driver's output
 	}
 	return ExitCode(err)
 }
@@ -55,7 +57,7 @@ func explainFlagError(c *cobra.Command, err error) error {
 	if name, found := strings.CutPrefix(err.Error(), "unknown flag: "); found {
 		if strings.HasSuffix(c.Use, "-- SUBMIT-ARGUMENTS") && isFlagOfSubmit(c.Root(), name) {
 			text += "; the options of 'submit' go after --"
-		} else if near := configfile.NearestFlag(name, c); near != "" {
+		} else if near := NearestFlag(name, c); near != "" {
 			text += "; did you mean --" + near + "?"
 		}
 	}

@@ -11,10 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 )
 
 // This file defines the syntax of flag values that pflag does not know, or that is wider or narrower here: durations in
@@ -124,12 +123,12 @@ func (a *Age) Set(text string) error {
 // Moment is the value of a flag that takes an Age, a date or a time. It is zero if the flag is not set.
 type Moment struct {
 	Age
-	End period.End // for an Age, that long before the flag was set
+	End units.PeriodEnd // for an Age, that long before the flag was set
 }
 
 // Set implements pflag.Value.
 func (m *Moment) Set(text string) error {
-	end, ok := period.Parse(text, time.Local)
+	end, ok := units.ParsePeriod(text, time.Local)
 	*m = Moment{End: end}
 	if ok {
 		return nil
@@ -153,7 +152,7 @@ func ParsePeers(text string) ([]node.Peer, error) {
 	}
 	for item := range strings.SplitSeq(text, ",") {
 		parts := strings.Split(strings.TrimSpace(item), "=")
-		if len(parts) < 2 || len(parts) > 3 || parts[0] == "" || !address.HasPort(parts[1]) {
+		if len(parts) < 2 || len(parts) > 3 || parts[0] == "" || !netutil.HasPort(parts[1]) {
 			return nil, UsageError("--peers %q: must be id=host:port[=restaddr]", item)
 		}
 		p := node.Peer{ID: parts[0], Raft: parts[1]}

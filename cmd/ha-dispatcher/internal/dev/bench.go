@@ -58,7 +58,7 @@ The exit code is 1 if an acknowledged submission is missing, or if no request su
 	fl.BoolVar(&f.cfg.AnyHost, "any-host", false, "allow servers that are not on this machine")
 	fl.StringVar((*string)(&f.cfg.Mode), "mode", string(loadgen.Submit), "submit, status (which submits some drivers first) or mixed")
 	fl.IntVar(&f.cfg.Clients, "clients", 8, "number of clients; 0 means 1")
-	fl.IntVar(&f.cfg.Count, "count", 0, "number of requests; 0 or unset means 2000, or as many as --duration allows if that is set")
+	fl.IntVar(&f.cfg.Count, "count", 0, "number of requests; 0 or unset means 2000, or no limit if --duration is set")
 	fl.DurationVar(&f.cfg.Duration, "duration", 0, "how long to run")
 	fl.Float64Var(&f.cfg.Rate, "rate", 0, "total requests per second, at random times (default: as fast as possible)")
 	fl.Uint64Var(&f.cfg.Seed, "seed", 1, "seed for the random times")
@@ -144,9 +144,9 @@ func (f *benchFlags) config() (cfg loadgen.Config, err error) {
 	}
 	cfg.Extra = make(map[string]string)
 	for _, kv := range f.conf {
-		k, v, found := strings.Cut(kv, "=")
-		if !found {
-			return cfg, cli.UsageError("--conf %s: must be KEY=VALUE", kv)
+		k, v, err := cli.SplitKeyValue("--conf", kv, "KEY=VALUE")
+		if err != nil {
+			return cfg, err
 		}
 		cfg.Extra[k] = v
 	}

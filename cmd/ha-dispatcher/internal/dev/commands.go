@@ -1,5 +1,5 @@
 // Package dev implements the commands for development and packaging: dev, mesos, bench and man. The first three are
-// thin layers over the packages in internal/program/dev.
+// thin layers over internal/devcluster, internal/localmesos and internal/loadgen.
 package dev
 
 import "github.com/spf13/cobra"

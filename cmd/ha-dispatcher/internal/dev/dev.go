@@ -2,6 +2,7 @@ package dev
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -13,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -24,14 +25,14 @@ func newDev() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a complete cluster on this machine: three nodes and a small Mesos",
-		Long: `Starts a cluster to try things out: a small Mesos and three nodes, each a separate process that only this machine can
-reach. When the cluster is up, the command prints "ready" and writes the addresses to dev.json in the data directory.
-Press Ctrl-C to stop everything.
+		Long: `Starts a cluster for trying things out, with a small Mesos and three nodes. Each is a separate process that only this
+machine can reach. When the cluster is up, the command prints "ready" and writes the addresses to dev.json in the data
+directory. Press Ctrl-C to stop everything.
 
 Try killing a node: the others keep running, and this command prints how to restart it.
 
 Spark drivers get their executors from the nodes, unless you set spark.mesos.dispatcher.driverMaster. With --mesos or
---properties-file, they do so only if you set that property to spark+mesos://.`,
+--properties-file, this is not the default: to get executors from the nodes, set that property to spark+mesos://.`,
 		Example: `  ha-dispatcher dev
 
   # Have more room, and keep the data for the next time
@@ -90,8 +91,30 @@ func serverList(nodes []devcluster.NodeInfo) string {
 	return strings.Join(hosts, ",")
 }
 
+// lockDataDir creates the directory, and keeps another dev command from using it until the returned file is closed.
+func lockDataDir(path string) (*os.File, error) {
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	// Any other error means that the file system cannot lock directories. The nodes still lock their own data.
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		dir.Close()
+		return nil, fmt.Errorf("another 'ha-dispatcher dev' is running in %s; stop it, or choose another --data-dir", path)
+	}
+	return dir, nil
+}
+
 // runDev starts the cluster, prints its addresses, and runs it until ctx is done. backends is the value of --backends.
 func runDev(ctx context.Context, o devcluster.Options, backends bool) error {
+	lock, err := lockDataDir(o.DataDir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	fmt.Fprintln(os.Stderr, "starting a cluster on this machine …")
 	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -5,15 +5,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
+	"github.com/cpuguy83/go-md2man/v2/md2man"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 )
 
-// The man pages are generated from the same texts and groups as the help, in roff with the man macros.
+// The man pages have the same texts and groups as the help. They are written in Markdown, and md2man turns that into roff.
 
 // newMan returns the 'man' command. It is hidden, because only packaging uses it.
 func newMan() *cobra.Command {
@@ -29,12 +31,20 @@ func newMan() *cobra.Command {
 	}
 }
 
+// escapeHyphens escapes those that md2man has not. roff may print them as another character, and a copied flag would not work.
+var escapeHyphens = strings.NewReplacer(`\-`, `\-`, "-", `\-`)
+
+// emptyLines matches those that md2man leaves before a request. roff would add them to the space between paragraphs.
+var emptyLines = regexp.MustCompile(`\n{2,}\.`)
+
 // writeManuals writes the pages of c and all its visible subcommands to dir.
 func writeManuals(dir string, c *cobra.Command) error {
 	if c.Hidden || c.Name() == "help" {
 		return nil
 	}
-	err := os.WriteFile(filepath.Join(dir, manualName(c)+".1"), []byte(renderManual(c)), 0o644)
+	page := escapeHyphens.Replace(string(md2man.Render([]byte(manualInMarkdown(c)))))
+	page = emptyLines.ReplaceAllString(page, "\n.")
+	err := os.WriteFile(filepath.Join(dir, manualName(c)+".1"), []byte(page), 0o644)
 	for _, sub := range c.Commands() {
 		err = errors.Join(err, writeManuals(dir, sub))
 	}
@@ -44,94 +54,62 @@ func writeManuals(dir string, c *cobra.Command) error {
 // manualName returns the name of the page of c, such as ha-dispatcher-cluster-join.
 func manualName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// renderManual returns the page of c in roff.
-func renderManual(c *cobra.Command) string {
+// exitStatus is the section that all pages have about exit codes.
+const exitStatus = "# EXIT STATUS\n\n0: done; 1: failed; 2: usage error, no request was sent; " +
+	"3: no server or no leader, nothing was done; 4: the outcome is unknown, or only a part was done\n\n"
+
+// manualInMarkdown returns the page of c.
+func manualInMarkdown(c *cobra.Command) string {
 	c.InitDefaultHelpFlag()
 	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %s 1 \"\" \"ha-dispatcher %s\"\n", strings.ToUpper(manualName(c)), escapeRoff(c.Root().Version))
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH SYNOPSIS\n%s\n", escapeRoff(manualName(c)), escapeRoff(c.Short), escapeRoff(c.UseLine()))
+	fmt.Fprintf(&b, "# %s 1 \"\" \"ha-dispatcher %s\"\n\n", strings.ToUpper(manualName(c)), c.Root().Version)
+	fmt.Fprintf(&b, "# NAME\n\n%s - %s\n\n# SYNOPSIS\n\n%s\n\n", manualName(c), cli.Markdown(c.Short), cli.Markdown(c.UseLine()))
 	if c.Long != "" {
-		b.WriteString(".SH DESCRIPTION\n" + roffParagraphs(c.Long))
+		b.WriteString("# DESCRIPTION\n\n" + cli.MarkdownParagraphs(strings.Split(c.Long, "\n\n")...) + "\n")
 	}
 	if c.HasAvailableSubCommands() {
-		b.WriteString(".SH COMMANDS\n")
-		writeManualGroups(&b, cli.CommandGroups(c), manualCommand)
+		writeManualSection(&b, "COMMANDS", cli.CommandGroups(c), manualCommand)
 	}
-	b.WriteString(".SH OPTIONS\n")
-	writeManualGroups(&b, cli.FlagGroups(c), manualFlag)
+	writeManualSection(&b, "OPTIONS", cli.FlagGroups(c), manualFlag)
 	if c.Example != "" {
-		b.WriteString(".SH EXAMPLES\n" + roffParagraphs(c.Example))
+		b.WriteString("# EXAMPLES\n\n" + cli.MarkdownParagraphs(c.Example) + "\n")
 	}
-	b.WriteString(".SH EXIT STATUS\n0: done; 1: failed; 2: usage error, no request was sent; 3: no server or no leader, nothing was done; 4: the outcome is unknown, or only a part was done\n")
+	b.WriteString(exitStatus)
 	if c.HasParent() {
-		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", escapeRoff(manualName(c.Parent())))
+		fmt.Fprintf(&b, "# SEE ALSO\n\n**%s**(1)\n", manualName(c.Parent()))
 	}
 	return b.String()
 }
 
-// writeManualGroups writes the entry of each member of groups. If there are several groups, each becomes a subsection.
-func writeManualGroups[T any](b *strings.Builder, groups []cli.Group[T], entry func(T) string) {
+// writeManualSection lists the members of groups with their meanings. If there are several groups, each becomes a subsection.
+func writeManualSection[T any](b *strings.Builder, title string, groups []cli.Group[T], describe func(T) (term, meaning string)) {
+	b.WriteString("# " + title + "\n\n")
 	for _, group := range groups {
 		if len(groups) > 1 {
-			b.WriteString(".SS " + escapeRoff(group.Title) + "\n")
+			b.WriteString("### " + group.Title + "\n\n")
 		}
 		for _, member := range group.Members {
-			b.WriteString(entry(member))
+			term, meaning := describe(member)
+			b.WriteString(term + "\n: " + meaning + "\n\n")
 		}
 	}
 }
 
-// manualCommand returns the entry of a subcommand, which refers to the subcommand's own page.
-func manualCommand(c *cobra.Command) string {
-	entry := fmt.Sprintf(".TP\n.B %s\n%s", escapeRoff(c.Name()), escapeRoff(c.Short))
-	if c.Name() == "help" { // writeManuals gives 'help' no page
-		return entry + "\n"
+// manualCommand describes a subcommand, and refers to its own page.
+func manualCommand(c *cobra.Command) (term, meaning string) {
+	meaning = cli.Markdown(c.Short)
+	if c.Name() != "help" { // writeManuals gives 'help' no page
+		meaning += "; see **" + manualName(c) + "**(1)"
 	}
-	return fmt.Sprintf("%s; see\n.BR %s (1)\n", entry, escapeRoff(manualName(c)))
+	return "**" + c.Name() + "**", meaning
 }
 
-// manualFlag returns the entry of a flag, with its names in bold and its value in italics.
-func manualFlag(f *pflag.Flag) string {
+// manualFlag describes a flag, with its names in bold and its value in italics.
+func manualFlag(f *pflag.Flag) (term, meaning string) {
 	names, value, usage := cli.DescribeFlag(f)
-	return fmt.Sprintf(".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", escapeRoff(names), escapeRoff(value), escapeRoff(usage))
-}
-
-// roffParagraphs renders a help text. Indented lines are examples, and keep their line breaks: the request .nf turns
-// filling off, and .fi turns it on again. Outside of examples, a blank line starts a paragraph.
-func roffParagraphs(text string) string {
-	var b strings.Builder
-	verbatim := false
-	for line := range strings.SplitSeq(text, "\n") {
-		if indented := strings.HasPrefix(line, "  "); line != "" && indented != verbatim {
-			if indented {
-				b.WriteString(".PP\n.nf\n")
-			} else {
-				b.WriteString(".fi\n")
-			}
-			verbatim = indented
-		}
-		if line == "" {
-			line = ".PP"
-			if verbatim {
-				line = ""
-			}
-			b.WriteString(line + "\n")
-			continue
-		}
-		b.WriteString(escapeRoff(line) + "\n")
+	term = "**" + names + "**"
+	if value != "" {
+		term += " *" + cli.Markdown(value) + "*"
 	}
-	if verbatim {
-		b.WriteString(".fi\n")
-	}
-	return b.String()
-}
-
-// escapeRoff escapes text, so that roff prints it literally. A line that starts with a period or an apostrophe would be
-// a request, so such lines get the zero-width character \& in front.
-func escapeRoff(text string) string {
-	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", "\n\\&").Replace(text)
-	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "'") {
-		text = `\&` + text
-	}
-	return text
+	return term, cli.Markdown(usage)
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 )
 
 // newMesos returns the 'mesos' command, which runs the small Mesos of package localmesos. That Mesos runs tasks without
@@ -52,10 +51,10 @@ is sent over plain HTTP, so use a network that you trust.`,
 				}
 			}
 			switch {
-			case !rest.IsLoopback(f.host) && opts.Credentials == nil:
+			case !netutil.IsLoopback(f.host) && opts.Credentials == nil:
 				return cli.UsageError("--host %s: must be a loopback address, because anyone who can reach this Mesos can run commands here; "+
 					"for any other address, use --credentials", f.host)
-			case f.host == "" || address.IsUnspecified(f.host):
+			case f.host == "" || netutil.IsUnspecified(f.host):
 				return cli.UsageError("--host %q: must be the address at which the nodes reach this machine", f.host)
 			}
 			if f.verbose {

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

@@ -20,11 +20,11 @@ func newAddress() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "address NAME",
 		Short: "Print where a named driver is running now",
-		Long: `Prints HOST:PORT of your running driver with this name. The port is that of Spark Connect or the Thrift server, or else the
-first one that the driver has reserved. Without any, it prints only the host. A driver that is restarted may move, so ask again
-before each connection. A server needs some seconds after its start until it accepts clients.
+		Long: `Prints HOST:PORT of your running driver with this name. The port is that of Spark Connect or the Thrift server, or else
+the first port that the driver has reserved. If the driver has no port, only the host is printed. A restarted driver may move,
+so run the command before each connection. A server takes a few seconds to start accepting clients.
 
-Names are not unique to a user, so this finds another user's driver only with --user.`,
+Several users can have drivers with the same name. To find another user's driver, add --user.`,
 		Example: `  ha-dispatcher address analytics --user ann
 
   # Connect to your own server of Spark Connect

@@ -35,7 +35,8 @@ func newAppStop() *cobra.Command {
 		})
 	c.Example = "  ha-dispatcher apps stop nightly-7f3a --reason 'reads the wrong table'"
 	c.Flags().StringVar(&reason, "reason", "", "reason to show in the application's status and events (default: who stopped it)")
-	c.Flags().BoolVar(&force, "force", false, "end it without waiting for Mesos, which may keep running its executors (operators only)")
+	c.Flags().BoolVar(&force, "force", false, "end the application without waiting for Mesos; "+
+		"its executors may keep running (operators only)")
 	cli.Optional(c.Flags(), "reason")
 	return c
 }
@@ -85,7 +86,7 @@ func newAppScale() *cobra.Command {
 	c.Long = `Sets how many executors an application should have in total. The application's driver may ask for a different number
 at any time. Lowering the total does not kill executors: use 'apps kill' for that.
 
-If the application has several resource profiles, only the one that --profile names is changed.`
+If the application has several resource profiles, only the total of the profile that --profile names is changed.`
 	c.Example = `  # Ask for eight executors in total
   ha-dispatcher apps scale nightly-7f3a 8`
 	c.Flags().Uint32Var(&profile, "profile", 0, "resource profile; 0 is the default one")

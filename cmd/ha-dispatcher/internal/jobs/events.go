@@ -30,7 +30,7 @@ func newEvents() *cobra.Command {
 		})
 	c.Long = `Prints events as they happen, until you stop it. With --json, each line is an object.
 
-With DRIVER-ID, it starts with that driver's past events, and stops when the driver has ended. The cluster remembers
+With DRIVER-ID, the command starts with that driver's past events, and stops when the driver has ended. The cluster remembers
 only its latest 4096 events.
 ` + driverIDHelp
 	c.Example = `  # Watch the whole cluster

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
@@ -44,7 +44,7 @@ func newFilesList() *cobra.Command {
 			})
 		})
 	c.Example = "  ha-dispatcher files list --names"
-	c.Flags().BoolVar(&showNames, "names", false, "also show what your schedules and drivers call each file")
+	c.Flags().BoolVar(&showNames, "names", false, "also show the file names that your schedules and drivers use")
 	return c
 }
 

@@ -29,14 +29,15 @@ var failedStates = []string{"FAILED", "LOST", "ERROR"}
 
 // failedUsage is the help text of --failed.
 const failedUsage = "only drivers that are FAILED, LOST or ERROR, or were killed at a time limit; " +
-	"a --state with only the first three narrows this, and any other --state adds to it"
+	"--state narrows the selection if it lists only these three states, and otherwise adds to it"
 
 // register declares the filter flags in fl, except for --failed, --run-name and --stuck.
 func (f *filter) register(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.States, "state", nil, "only drivers in these states, such as RUNNING,QUEUED")
 	fl.StringVar(&f.Queue, "queue", "", "only drivers in this queue")
 	fl.StringVar(&f.User, "user", "", "only drivers of this user")
-	fl.StringVar(&f.Agent, "agent", "", "only drivers with an attempt on the agent with this host or id; an outcome has only the last attempt")
+	fl.StringVar(&f.Agent, "agent", "", "only drivers with an attempt on the agent with this host or id; "+
+		"once a driver's record is deleted, only its last attempt is searched")
 	fl.StringSliceVar(&f.Labels, "label", nil, "only drivers with all these labels, such as team:etl,urgent; a bare key matches any value")
 	fl.StringVar(&f.Cause, "cause", "", "only drivers that failed for this reason, as 'list --group' shows it")
 	f.period.register(fl, "drivers submitted")

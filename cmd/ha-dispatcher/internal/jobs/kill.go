@@ -28,10 +28,11 @@ func newKill() *cobra.Command {
 before it kills anything.
 ` + driverIDHelp + `
 
-A named run, a replaced driver and a run of a schedule without overlaps stay KILLING for as long as their agent is silent.
---give-up ends them at once. First make sure that the agent's host is down, or the job may run twice at once.
+Some drivers stay KILLING while their agent is unreachable: those with a --run-name, those that are being replaced, and runs
+of schedules that don't allow overlaps. --give-up ends them immediately. First make sure that the agent's host is down, or two
+copies of the job may run at the same time.
 
-With --json, it prints one line for each driver that was killed.`,
+With --json, the command prints one line for each driver that was killed.`,
 		Example: `  ha-dispatcher kill driver-20261217093000-0042
 
   # Kill the latest driver named clicks, and wait until it has ended
@@ -86,8 +87,9 @@ With --json, it prints one line for each driver that was killed.`,
 
 	cf.Register(c)
 	sel.register(c)
-	c.Flags().BoolVar(&wait, "wait", false, "wait until the drivers have ended; a named driver that had already ended is not an error")
-	c.Flags().BoolVar(&giveUp, "give-up", false, "end drivers that wait for a silent agent, although they may still be running there")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until the drivers have ended; "+
+		"it is not an error to name a driver that has already ended")
+	c.Flags().BoolVar(&giveUp, "give-up", false, "end drivers whose agent is unreachable, although they may still be running there")
 	cli.GroupFlags(c, "Filters", "state", "user", "queue", "agent", "label", "search", "since", "until", "cause")
 	cli.GroupFlags(c, "Killing", "latest", "yes", "wait", "give-up", "json")
 	return c

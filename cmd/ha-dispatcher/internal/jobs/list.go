@@ -28,8 +28,9 @@ func newList() *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls", "ps"}, SuggestFor: []string{"get"},
 		Short: "List drivers, latest first",
-		Long: `Lists drivers, latest first. With --since or --until, it also searches the history of the last 30 days. If jobs of that period
-are no longer kept, it prints the others, and exits with 4. For jobs in client mode, see 'apps'.`,
+		Long: `Lists drivers, latest first. With --since or --until, the command also searches the history of the last 30 days. If the
+history no longer has all jobs of the requested period, the command prints the jobs that it has, and exits with 4. For jobs in
+client mode, see 'apps'.`,
 		Example: `  ha-dispatcher list --state RUNNING,QUEUED
   ha-dispatcher list --user ann --label team:etl -o wide
 
@@ -78,7 +79,7 @@ are no longer kept, it prints the others, and exits with 4. For jobs in client m
 						err = limit.NoteRest(func() (int, error) { return f.countRest(c.Context(), cl, list, len(drivers)) })
 					}
 				}
-				// What is forgotten lies beyond the rows that were asked for.
+				// The list is complete if it has all requested rows, and the history has dropped only drivers that are older than those.
 				if rows > 0 && len(drivers) == rows && list.CompleteSince != nil && !drivers[rows-1].SubmittedAt.Before(*list.CompleteSince) {
 					return err
 				}
@@ -93,12 +94,12 @@ are no longer kept, it prints the others, and exits with 4. For jobs in client m
 	f.register(fl)
 	fl.BoolVar(&f.failed, "failed", false, failedUsage)
 	fl.BoolVar(&f.Stuck, "stuck", false,
-		"only jobs that fit no agent or limit, take too long to launch, start or stop, or are on an agent that Mesos does not know")
+		"only stuck jobs: too large for any agent or for a limit, too slow to launch, start or stop, or on an unreachable agent")
 	fl.StringVar(&f.RunName, "run-name", "", "only drivers that were submitted with this --run-name")
 	limit.Register(fl)
 	fl.BoolVarP(&quiet, "quiet", "q", false, "print only ids")
 	fl.BoolVar(&group, "group", false,
-		"count drivers by failure reason; by default, covers all that have failed or are waiting to be retried")
+		"count drivers by failure reason; by default, counts all drivers that have failed or are waiting to be retried")
 	fl.StringVarP(&output, "output", "o", "", "'wide' also shows agent, queue, user, resources, labels and reason")
 	cli.Optional(fl, "output")
 	cli.GroupFlags(c, "Filters", "state", "failed", "stuck", "user", "queue", "agent", "label", "run-name", "search",

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/jobs/logtime"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
@@ -113,7 +112,7 @@ func printDriverLogs(ctx context.Context, cl *client.Client, find finder, word s
 }
 
 // printLogsSince prints a driver's output from the time since on. Mesos does not record when each line was written, so
-// package logtime judges by the timestamps in the lines. That is needed only for an attempt that was running at since.
+// a timeFilter judges by the timestamps in the lines. That is needed only for an attempt that was running at since.
 func printLogsSince(ctx context.Context, cl *client.Client, id string, since time.Time, o client.LogOptions) error {
 	d, err := cl.Get(ctx, id)
 	if err != nil {
@@ -144,7 +143,7 @@ func printLogsSince(ctx context.Context, cl *client.Client, id string, since tim
 		o.Notice(fmt.Errorf("--since is ignored: %w", err))
 		return cl.Logs(ctx, os.Stdout, id, o)
 	}
-	w := logtime.NewFilter(os.Stdout, since, sample, func(warning string) { fmt.Fprintln(os.Stderr, warning) })
+	w := newTimeFilter(os.Stdout, since, sample, func(warning string) { fmt.Fprintln(os.Stderr, warning) })
 	err = cl.Logs(ctx, w, id, o)
 	return cmp.Or(err, w.Flush())
 }
@@ -152,14 +151,14 @@ func printLogsSince(ctx context.Context, cl *client.Client, id string, since tim
 // sampleLogs reads enough of the end of an attempt's output to find its last timestamp. It tries the last 1,000 lines,
 // and then all of them. With --tail, it reads exactly the lines that will be printed.
 func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attempt,
-	o client.LogOptions) (sample *logtime.Sample, err error) {
+	o client.LogOptions) (sample *timeSample, err error) {
 	tails := []int{1000, math.MaxInt32}
 	if o.Tail != nil {
 		tails = []int{*o.Tail}
 	}
 	for _, tail := range tails {
 		launched := cmp.Or(a.LaunchedAt, a.StartedAt)
-		sample = &logtime.Sample{Launched: *launched, Written: time.Now()}
+		sample = &timeSample{Launched: *launched, Written: time.Now()}
 		if a.EndedAt != nil {
 			sample.Written = *a.EndedAt
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 )
 
 // periodFlags holds --since and --until. With either, the nodes also search their history.
@@ -21,9 +21,9 @@ func (p *periodFlags) register(fl *pflag.FlagSet, what string) {
 
 func (p *periodFlags) isSet() bool { return *p != periodFlags{} }
 
-// times returns the ends of the period. That of a missing flag is zero.
+// times returns the start and the end of the period. Each is zero if its flag is not set.
 func (p *periodFlags) times() (since, until time.Time, err error) {
-	since, until = period.HalfOpen(p.since.End, p.until.End, time.Local)
+	since, until = units.HalfOpenPeriod(p.since.End, p.until.End, time.Local)
 	if !until.IsZero() && !since.Before(until) {
 		err = cli.UsageError("--since must be earlier than --until")
 	}

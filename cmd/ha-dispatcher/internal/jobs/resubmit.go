@@ -38,15 +38,15 @@ func newResubmit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resubmit [DRIVER-ID…]",
 		Short: "Submit drivers again with their original settings",
-		Long: `Submits drivers again with their original settings, and prints the new ids. The new drivers belong to you, unless
-you act for a teammate under 'queue allow --stand-in'; then they belong to that teammate.
+		Long: `Submits drivers again with their original settings, and prints the new ids. The new drivers belong to you. But if you
+resubmit a teammate's driver, as 'queue allow --stand-in' permits, the new driver belongs to that teammate.
 
 Name the drivers, or select them with filters. A driver that you name is resubmitted even if it was resubmitted before.
-But if that resubmission has not ended, the command asks first; in a script, it then needs --yes. Filters select only drivers
-that have ended, and the command asks before it resubmits them.
+If the earlier resubmission has not ended, the command asks for confirmation; in a script, add --yes. Filters select only
+drivers that have ended, and the command asks before it resubmits them.
 
-You can repeat a command with filters without running a job twice. If driver A was resubmitted as B, filters skip A. They
-also skip B if it succeeded. With --wait, the command waits for these earlier resubmissions too.
+You can repeat a command with filters without running a job twice. If driver A was resubmitted as B, filters skip A. Filters
+also skip B if B succeeded. With --wait, the command waits for these earlier resubmissions too.
 
 There is one exception: if your filters match B but not A, which can happen with --since, B runs again although it
 succeeded. Add --failed to prevent that.

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -46,11 +46,9 @@ func newSpark() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "spark COMMAND [ARGUMENT]…",
 		Short: "Run a Spark program on this machine, with executors from the nodes",
-		Long: `Runs pyspark, spark-submit or any other program that starts a driver through Spark's scripts, such as Python.
-The driver runs on this machine and gets its executors from the nodes, unless another Spark master is configured.
-The rest of Spark's configuration is unchanged.
-
-The first run creates an archive of Spark's Java classes in the background, which makes later drivers start faster.`,
+		Long: `Runs pyspark, spark-submit or any other program, such as Python, that starts a driver through Spark's scripts. The
+driver runs on this machine and gets its executors from the nodes, unless another Spark master is configured. The rest of
+Spark's configuration is unchanged.`,
 		Example: `  # Start an interactive session
   ha-dispatcher spark pyspark
 
@@ -96,7 +94,7 @@ func setSparkEnvironment(cf *cli.ClientFlags) error {
 	if err != nil {
 		return err
 	}
-	placeholders := strings.NewReplacer("@ARCHIVE@", classdata.PrepareDriver(), "@CONCERNS@", classdata.OptionPattern)
+	placeholders := strings.NewReplacer("@ARCHIVE@", spark.ClassDataOfDriver(), "@CONCERNS@", spark.ClassDataOption)
 	hook, err := cacheForSpark(".bash", []byte(placeholders.Replace(sparkHook)))
 	if err != nil {
 		return err
@@ -147,7 +145,7 @@ func absoluteIfSet(path string) string {
 // cacheForSpark writes data to a file in the user's directory of class archives, and returns its path. The name
 // contains a hash of data, so that the file never replaces another version that running drivers still use.
 func cacheForSpark(extension string, data []byte) (string, error) {
-	dir, err := classdata.Dir()
+	dir, err := spark.ClassDataDir()
 	if err != nil {
 		return "", err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
-// Like the command, this test caches three files in classdata.Dir, whose path is fixed. It leaves them there, because
+// Like the command, this test caches three files in spark.ClassDataDir, whose path is fixed. It leaves them there, because
 // running drivers and other tests may use the same files.
 func TestSparkInheritsTheServersAndCredentialsOfTheCommand(t *testing.T) {
 	for _, name := range []string{"SPARK_JAR", "SPARK_MASTER", "SERVERS", "TOKEN_FILE", "CA", "BASH_ENV"} {

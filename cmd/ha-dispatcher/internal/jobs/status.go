@@ -34,7 +34,8 @@ func newStatus() *cobra.Command {
 		Use:   "status DRIVER-ID…",
 		Short: "Show the state, settings and attempts of drivers",
 		Long: `Shows a driver's state, its settings and all of its attempts. Use it to find out why a driver is waiting or has failed.
-Passwords are hidden. For 30 days after a driver's record is deleted, its full id still shows how it ended.
+Passwords are hidden. For 30 days after a driver's record is deleted, you can still see how the driver ended if you give its
+full id.
 ` + driverIDHelp,
 		Example: `  ha-dispatcher status driver-20261217093000-0042
 

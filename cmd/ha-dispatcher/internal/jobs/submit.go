@@ -31,15 +31,15 @@ func newSubmit() *cobra.Command {
 		Short: "Submit a driver: a Spark application or a shell command",
 		Long: `Submits a Spark application or a shell command as a driver, and prints the driver's id.
 
-It takes most options of spark-submit. Put them before the jar or .py file, because everything after that is passed to
-the application. If your files are on this machine, add --upload. Otherwise, the agents must be able to fetch them.
-Spark Connect and the Thrift server need only their --class.
+The command takes most options of spark-submit. Put them before the jar or .py file, because everything after the file is
+passed to the application. If your files are on this machine, add --upload. Otherwise, the agents must be able to fetch them.
+To start Spark Connect or the Thrift server, give its --class and no jar.
 
 If the connection fails, the command retries. A retry never submits the driver twice.
 
-With --run-name, you can repeat the whole command, as a workflow scheduler does. If the run's driver is live, the
-command attaches to it. If that driver has succeeded, the command reports that. In both cases, it exits with 2 if you
-submitted another command, application, class or arguments. If that driver has failed, the command starts a new one.`,
+With --run-name, you can safely repeat the whole command. It attaches to the run's unfinished driver, or reports that the run
+has succeeded. In both cases, it exits with 2 if that driver has a different shell command, application, class or arguments.
+If the run has failed or was killed, a new driver starts.`,
 		Example: `  # Upload a PySpark job from this machine, and watch its output
   ha-dispatcher submit --upload --py-files mypackage --follow main.py
 
@@ -111,11 +111,12 @@ func (f *submitFlags) register(fl *pflag.FlagSet) {
 	f.waitFlags.register(fl)
 	fl.StringVar(&f.key, "idempotency-key", "", keyUsage)
 	fl.BoolVar(&f.run.Replace, "replace", false, "kill your drivers that have the same --name, and start this one once they have ended")
-	fl.StringVar(&f.run.Name, "run-name", "", "any text that identifies this run; nothing starts if its driver is live or has succeeded")
+	fl.StringVar(&f.run.Name, "run-name", "", "any text that identifies this run of the job, so that it is not started twice")
 	fl.StringVar(&f.run.Generation, "run-generation", "", "any text; change it to repeat a run that has succeeded")
-	fl.BoolVar(&f.run.Supersede, "supersede", false, "if the run's live driver has another --run-generation, replace it with a new one")
-	fl.BoolVar(&f.run.RequireSameJob, "require-same-job", false, "exit with 2 also if the run's job differs only in its files or settings")
-	fl.BoolVar(&f.killOnSignal, "kill-on-signal", false, "on SIGTERM, SIGINT or SIGHUP, kill the driver and wait for its end")
+	fl.BoolVar(&f.run.Supersede, "supersede", false, "replace the run's unfinished driver if it has a different --run-generation")
+	fl.BoolVar(&f.run.RequireSameJob, "require-same-job", false, "also exit with 2 if the run's earlier driver has different "+
+		"files or settings")
+	fl.BoolVar(&f.killOnSignal, "kill-on-signal", false, "on SIGTERM, SIGINT or SIGHUP, kill the driver and wait until it has ended")
 }
 
 // checkRun validates --run-name and the flags that depend on it or conflict with it.

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/local"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node/nodetest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -118,7 +118,7 @@ func TestAQueuedDriverIsWatched(t *testing.T) {
 	c, err := client.New(client.Config{Servers: []string{s.URL}})
 	assert.NoError(t, err)
 	defer c.Close()
-	var out logbuffer.Buffer
+	var out testutil.LogBuffer
 	stopped := make(chan struct{})
 	ctx, stop := context.WithCancel(t.Context())
 	go func() {

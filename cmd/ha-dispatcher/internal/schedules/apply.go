@@ -16,15 +16,13 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/jobs"
-	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/schedules/schedulefile"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 
-// 'schedule export' and 'schedule apply' let users keep their schedules in a file, whose format is in package
-// schedulefile.
+// 'schedule export' and 'schedule apply' let users keep their schedules in a file; file.go has its format.
 
 // newScheduleExport returns the 'schedule export' command.
 func newScheduleExport() *cobra.Command {
@@ -41,7 +39,7 @@ func newScheduleExport() *cobra.Command {
 				}
 			}
 			slices.Sort(names)
-			var schedules []schedulefile.Schedule
+			var schedules []fileSchedule
 			for _, name := range slices.Compact(names) {
 				s, err := cl.ScheduleDefinition(ctx, name)
 				if exportAll && cli.IsNotFound(err) { // deleted in the meantime
@@ -50,15 +48,14 @@ func newScheduleExport() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				schedules = append(schedules, schedulefile.Schedule{Name: name, NewSchedule: *s})
+				schedules = append(schedules, fileSchedule{Name: name, NewSchedule: *s})
 			}
-			return schedulefile.Write(os.Stdout, schedules...)
+			return writeFile(os.Stdout, schedules...)
 		})
 	c.Long = `Prints the named schedules, or all of them, as JSON that you can keep in version control. The file says when each schedule
 runs and what it submits. It leaves out the owner, the runs, and whether the schedule is paused.
 
-Secrets are hidden, so the file alone cannot recreate a schedule that has any. If the schedule still exists,
-'schedule apply' keeps its stored secrets.`
+Secrets are hidden, so the file alone cannot recreate a schedule that has any.`
 	c.Example = "  ha-dispatcher schedule export > schedules.json"
 	return c
 }
@@ -119,8 +116,8 @@ The file is JSON, as 'schedule export' prints it: an object with a list under th
 and "cron", and can have "timezone", "overlap", "catchUp", "jitter", "keep", "appResource", "mainClass", "appArgs",
 "sparkProperties", "environmentVariables" and "clientSparkVersion". If you omit a key, that setting goes back to its default.
 
-An exported file hides secrets. If you leave such a value as it is, the schedule keeps its secret. If you edit the value,
-write the real secret into it.`
+In an exported file, secrets are redacted. If you leave a redacted value unchanged, the schedule keeps the stored secret. If
+you edit the value, write the real secret into it.`
 	c.Example = `  # See what would change, and then change it
   ha-dispatcher schedule apply schedules.json --dry-run
   ha-dispatcher schedule apply schedules.json`
@@ -138,7 +135,7 @@ write the real secret into it.`
 // uploadForSchedules uploads the local files of the schedules, and changes the schedules in place to refer to the
 // uploads. Relative paths start at dir.
 func uploadForSchedules(ctx context.Context, c *cobra.Command, cl *client.Client,
-	schedules []schedulefile.Schedule, dir string, dryRun bool) (err error) {
+	schedules []fileSchedule, dir string, dryRun bool) (err error) {
 	meter := jobs.NewUploadMeter(c, dryRun)
 	defer meter.Clear()
 	options := client.UploadOptions{Dir: dir, DryRun: dryRun, Progress: meter.Show}
@@ -152,7 +149,7 @@ func uploadForSchedules(ctx context.Context, c *cobra.Command, cl *client.Client
 
 // checkReferences returns an error if a new schedule refers to a file that the user has not uploaded to this cluster,
 // as happens with an export from another cluster. diffs[i] belongs to schedules[i].
-func checkReferences(ctx context.Context, cl *client.Client, schedules []schedulefile.Schedule, diffs []*api.ScheduleDiff) error {
+func checkReferences(ctx context.Context, cl *client.Client, schedules []fileSchedule, diffs []*api.ScheduleDiff) error {
 	listUploads := sync.OnceValues(func() (*api.FileList, error) { return cl.Files(ctx) })
 	var problems []error
 	for i, s := range schedules {
@@ -179,7 +176,7 @@ func checkReferences(ctx context.Context, cl *client.Client, schedules []schedul
 }
 
 // readScheduleFile reads and parses the file at path, or standard input if path is "-".
-func readScheduleFile(path string) ([]schedulefile.Schedule, error) {
+func readScheduleFile(path string) ([]fileSchedule, error) {
 	read := textfile.ReadRaw
 	if path == "-" {
 		path, read = "stdin", func(string) ([]byte, error) { return textfile.ReadAll(os.Stdin) }
@@ -188,12 +185,12 @@ func readScheduleFile(path string) ([]schedulefile.Schedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return schedulefile.Parse(path, data)
+	return parseFile(path, data)
 }
 
 // diffSchedules has the server validate each schedule and compare it with the stored one. It returns one diff for each
 // schedule, or an error that lists all those that the server rejects. Any other failure ends the check.
-func diffSchedules(ctx context.Context, cl *client.Client, schedules []schedulefile.Schedule) ([]*api.ScheduleDiff, error) {
+func diffSchedules(ctx context.Context, cl *client.Client, schedules []fileSchedule) ([]*api.ScheduleDiff, error) {
 	diffs := []*api.ScheduleDiff{}
 	var problems []error
 	for _, s := range schedules {
@@ -227,9 +224,9 @@ func diffSchedules(ctx context.Context, cl *client.Client, schedules []schedulef
 
 // emptyDiffIfUnchanged returns an empty diff if a schedule equals its current export, and otherwise nil. Unlike the
 // server's diff, it needs no permission to change the schedule.
-func emptyDiffIfUnchanged(ctx context.Context, cl *client.Client, s *schedulefile.Schedule) *api.ScheduleDiff {
+func emptyDiffIfUnchanged(ctx context.Context, cl *client.Client, s *fileSchedule) *api.ScheduleDiff {
 	stored, err := cl.ScheduleDefinition(ctx, s.Name)
-	if err != nil || !schedulefile.Equal(*stored, s.NewSchedule) {
+	if err != nil || !equalSchedules(*stored, s.NewSchedule) {
 		return nil
 	}
 	current, err := cl.Schedule(ctx, s.Name)

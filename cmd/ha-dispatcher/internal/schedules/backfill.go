@@ -53,15 +53,14 @@ func newScheduleBackfill() *cobra.Command {
 	c.Long = `Runs a schedule for a period, for example to fill a gap or to process old data again. It starts one run for each scheduled
 time. The runs go one after another, or side by side if the schedule has --overlap allow. 'schedule status' shows the progress.
 
-If times have succeeded already or lie in the future, the command asks first. In a script, it then needs --yes.
-
-Regular runs go first. While the schedule is paused, the backfill waits, unless you add --ignore-pause.
+The schedule's regular runs start before those of the backfill. While the schedule is paused, the backfill waits, unless you
+add --ignore-pause.
 
 A date means that whole day in the schedule's time zone. A time without an offset is in your local time zone. If the
-period has begun and --to is a date, times that are still in the future are left to the regular runs.
+period has begun and --to is a date, the backfill leaves out future times, which the schedule will run as usual.
 
 Placeholders are filled in from the schedule's current cron expression and time zone, even for times that have run before.
-To reuse the earlier values, add --failed or --missing, or give one exact time as both --from and --to.`
+To reuse the values that the earlier runs had, add --failed or --missing, or give one exact time as both --from and --to.`
 	c.Example = `  # See which times a period has
   ha-dispatcher schedule backfill nightly --from 2026-11-01 --to 2026-11-05 \
     --dry-run
@@ -79,7 +78,7 @@ To reuse the earlier values, add --failed or --missing, or give one exact time a
 	fl := c.Flags()
 	f.register(c)
 	fl.BoolVar(&f.missing, "missing", false,
-		"run only the failed, killed, skipped, missed and paused times of the period; never uncertain or unknown ones")
+		"run only the times that 'schedule times' shows as failed, killed, skipped, missed or paused")
 	fl.BoolVar(&f.failed, "failed", false,
 		"rerun only the times that failed, in backfills or in recent regular runs; --from and --to are optional")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "print the times, and start nothing")

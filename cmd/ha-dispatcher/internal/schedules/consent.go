@@ -14,7 +14,7 @@ import (
 )
 
 // yesUsage is the help text of --yes, for the commands that call confirmChanges.
-const yesUsage = "do not ask before making a private schedule public, or replacing another user's"
+const yesUsage = "do not ask before making a private schedule public, or replacing another user's schedule"
 
 // queueField is the name that a diff has for a schedule's queue.
 const queueField = "sparkProperties." + launch.KeyQueue

@@ -8,13 +8,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestMain(m *testing.M) {
 	os.Setenv("XDG_CONFIG_HOME", "/nonexistent") // not the clusters of whoever runs the tests
 	os.Setenv("HOME", "/nonexistent")            // for macOS
-	goleak.VerifyTestMain(m, wait.Closing)
+	goleak.VerifyTestMain(m, testutil.IgnoreClosing)
 }
 
 func newRoot() *cobra.Command { return clitest.NewRoot(Commands()) }

@@ -63,8 +63,8 @@ func newScheduleSet() *cobra.Command {
 			})
 		})
 	cli.PassesArguments(c)
-	c.Long = `Creates a schedule. After --, say what to run, as for 'submit'. Flags that don't describe the driver, such as
---wait, do not apply.
+	c.Long = `Creates a schedule. After --, give the flags and arguments that you would give to 'submit'. Flags that don't
+describe the driver, such as --wait, do not apply.
 
 If the schedule exists, all its settings are replaced; to change only some, use 'schedule update'. A change never starts
 a run by itself.
@@ -84,8 +84,8 @@ Arguments and properties can contain placeholders, which each run fills in:
   {{HA_DISPATCHER_PREVIOUS_SCHEDULED_TIME}}  the previous scheduled time
   {{HA_DISPATCHER_SCHEDULE}}                 the name of the schedule
 
-Without --overlap, a schedule that mentions one of these dates or times gets queue-all, and any other gets forbid.
-An existing schedule with one of these two rules keeps it.`
+The default of --overlap is queue-all if the schedule uses a date or time placeholder, and otherwise forbid. If an existing
+schedule has either rule, it keeps that rule.`
 	c.Example = `  # Run a jar at 02:00 every night, and pass it the date of the run
   ha-dispatcher schedule set nightly --cron '0 2 * * *' \
     --timezone Europe/Berlin -- --class org.example.Report \
@@ -101,7 +101,7 @@ An existing schedule with one of these two rules keeps it.`
 	fl.StringVar(&s.Overlap, "overlap", "", "what to do if an earlier run is in progress: queue-all (run every time, in order), "+
 		"forbid (skip the run), queue (one run waits), replace (kill the earlier run) or allow")
 	fl.DurationVar(&catchUp, "catch-up", 24*time.Hour,
-		"after an outage, start the latest missed run if it is at most this old; queue-all starts them all")
+		"after an outage, start the latest missed run if it is at most this old; with --overlap queue-all, all missed runs start")
 	fl.DurationVar(&jitter, "jitter", 0, "spread the runs of many schedules over this period")
 	fl.IntVar(&s.Keep, "keep", 10, "number of finished runs to keep; the latest failed ones are kept longer")
 	fl.BoolVarP(&yes, "yes", "y", false, yesUsage)

@@ -65,8 +65,8 @@ func newScheduleTimes() *cobra.Command {
 	c.Long = `Shows what happened at each scheduled time, oldest first, in the schedule's time zone. With --limit, it shows the
 latest times of the period.
 
-A time that has a run is waiting, running, succeeded, failed or killed. The id of the run is shown while it is kept.
-The other outcomes are:
+If a time has a run, its outcome is waiting, running, succeeded, failed or killed. The run's id is shown for as long as its
+record is kept. The other outcomes are:
 
   skipped    an earlier run was in progress, or its queue refused it
   missed     no node was able to start it in time

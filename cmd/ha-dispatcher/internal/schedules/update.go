@@ -76,11 +76,11 @@ func newScheduleUpdate() *cobra.Command {
 			return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintf(w, "%s is updated\n", out.Name) })
 		})
 	cli.PassesArguments(c)
-	c.Long = `Changes only the settings that you give. The schedule keeps its other settings, including its secrets, and changes
-that somebody else makes to them at the same time. A change never starts a run by itself.
+	c.Long = `Changes only the settings that you give. The schedule keeps its other settings, including its secrets. If somebody
+changes those settings at the same time, their changes are kept too. A change never starts a run by itself.
 
 The flags that describe the driver work before or after --. To remove a setting, use --unset. For files, libraries and sizes, an
-empty value works too, as in --jars ''. --cron takes the same expressions as in 'schedule set', including L, W and #.
+empty value works too, as in --jars ''. --cron works as in 'schedule set', including L, W and #.
 
 If the application is named after its shell command, a new --command also renames it. Add --name to choose the name.`
 	c.Example = `  # Run later, and with more memory
@@ -102,12 +102,13 @@ If the application is named after its shell command, a new --command also rename
 	fl.StringVar(&f.cron, "cron", "", "cron expression that says when to run")
 	fl.StringVar(&f.timezone, "timezone", "", "time zone of the expression, such as Europe/Berlin")
 	fl.StringVar(&f.overlap, "overlap", "", "what to do if an earlier run is in progress: queue-all, forbid, queue, replace or allow")
-	fl.BoolVar(&f.dropBacklog, "drop-backlog", false, "skip the runs that wait because of queue-all, at most 1,000")
+	fl.BoolVar(&f.dropBacklog, "drop-backlog", false, "skip up to 1,000 runs that are waiting because of --overlap queue-all")
 	fl.DurationVar(&f.catchUp, "catch-up", 0, "after an outage, start the latest missed run if it is at most this old")
 	fl.DurationVar(&f.jitter, "jitter", 0, "spread the runs of many schedules over this period")
 	fl.IntVar(&f.keep, "keep", 0, "number of finished runs to keep; the latest failed ones are kept longer")
 	fl.StringVar(&f.resource, "resource", "", "jar or .py file of the application")
-	fl.StringArrayVar(&f.args, "arg", nil, "argument of the application; repeat it for each one, because they replace all stored arguments")
+	fl.StringArrayVar(&f.args, "arg", nil, "argument of the application; can be repeated; "+
+		"the arguments that you give replace all stored ones")
 	fl.BoolVar(&f.noArgs, "no-args", false, "remove all arguments of the application")
 	fl.StringArrayVar(&f.unset, "unset", nil, "remove the Spark property with this key")
 	fl.StringArrayVar(&f.unsetEnv, "unset-env", nil, "remove the environment variable with this name, which --env has set")

@@ -18,13 +18,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile"
 )
 
 // newConfig returns the 'config' command with its only subcommand, 'check'.
@@ -37,7 +36,7 @@ func newConfig() *cobra.Command {
 		Long: `Checks a configuration file before you start a node with it. It lists all settings that would prevent 'serve --config FILE'
 from starting, and certificates that others would reject. Before an upgrade, run the new release's check on every node's file.
 
-It starts nothing and does not read the node's data. So it cannot tell whether that data is damaged, or whether
+The command starts nothing and does not read the node's data. So it cannot tell whether that data is damaged, or whether
 --encryption-key-file has the right key for it.`,
 		Example: `  # Run it as the node's user, who must be able to read the keys
   sudo -u ha-dispatcher ha-dispatcher config check \
@@ -92,7 +91,7 @@ func (f *serveFlags) check(c *cobra.Command) error {
 // A node starts although its backups fail or its certificate has expired. So unless strict is set, such mistakes are
 // only looked for once there are others.
 func (f *serveFlags) load(c *cobra.Command, log *slog.Logger, strict bool) (node.Config, error) {
-	file := new(configfile.File)
+	file := new(cli.ConfigFile)
 	var fileErr error
 	if f.configFile != "" {
 		if file, fileErr = cli.ApplyConfigFile(f.configFile, c.Flags(), newServe()); file == nil {
@@ -110,10 +109,10 @@ func (f *serveFlags) load(c *cobra.Command, log *slog.Logger, strict bool) (node
 
 // report returns an error with a line for each mistake in err, which starts with the mistake's position if that is known.
 // It leaves out what only follows from another mistake. Those in the file of --config come first, in the order of its lines.
-func (f *serveFlags) report(file *configfile.File, err error) error {
+func (f *serveFlags) report(file *cli.ConfigFile, err error) error {
 	var lines []error
-	for _, finding := range setting.Distinct(err) {
-		names := setting.Names(finding)
+	for _, finding := range console.DistinctErrors(err) {
+		names := console.BlamedSettings(finding)
 		if slices.ContainsFunc(names, file.Rejected) {
 			continue
 		}
@@ -146,7 +145,7 @@ func checkDataDir(dir string) error {
 	if _, err := os.Stat(dir); os.IsNotExist(err) {
 		existing = filepath.Dir(dir)
 	}
-	return setting.Blame(checkWritable("--data-dir", dir, existing), "data-dir")
+	return console.BlameSettings(checkWritable("--data-dir", dir, existing), "data-dir")
 }
 
 // checkWritable returns an error unless existing is a directory in which this user may create files. existing is dir,
@@ -177,11 +176,11 @@ func checkCertificates(cfg node.Config) error {
 		if time.Now().After(pair.Leaf.NotAfter) {
 			err := fmt.Errorf("--%s %s: expired on %s; 'ha-dispatcher tls create' renews certificates",
 				flag, certFile, pair.Leaf.NotAfter.Format(time.DateOnly))
-			errs = append(errs, setting.Blame(err, flag))
+			errs = append(errs, console.BlameSettings(err, flag))
 		}
 		if err := checkName(pair.Leaf); err != nil {
 			err = fmt.Errorf("--%s %s: %w; 'ha-dispatcher tls create' makes one with the right name", flag, certFile, err)
-			errs = append(errs, setting.Blame(err, append([]string{flag}, nameFlags...)...))
+			errs = append(errs, console.BlameSettings(err, append([]string{flag}, nameFlags...)...))
 		}
 	}
 	if files := cfg.RaftTLS; files != nil {
@@ -219,7 +218,7 @@ func checkRaftTrust(cfg node.Config) error {
 }
 
 // checkBackupDir returns an error if a node could not use or create its directory for backups.
-func checkBackupDir(o backup.Options) error {
+func checkBackupDir(o nodeadmin.BackupOptions) error {
 	if err := o.CheckLocal(); err != nil {
 		return mistake("backup-dir", "%v", err)
 	}
@@ -230,7 +229,7 @@ func checkBackupDir(o backup.Options) error {
 	// Check the nearest ancestor that exists.
 	for existing := dir; ; existing = filepath.Dir(existing) {
 		if _, err := os.Lstat(existing); !os.IsNotExist(err) {
-			return setting.Blame(checkWritable("--backup-dir", dir, existing), "backup-dir", "data-dir")
+			return console.BlameSettings(checkWritable("--backup-dir", dir, existing), "backup-dir", "data-dir")
 		}
 	}
 }

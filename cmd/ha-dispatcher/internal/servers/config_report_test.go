@@ -158,5 +158,5 @@ func TestAMalformedPropertyIsReportedAtItsOwnLine(t *testing.T) {
 	path := clitest.File(t, "node.conf", "master = mesos://m:5050\nconf = spark.a 8\nconf = spark.b -Dx=y\nconf = spark.c = 1\n")
 	_, lines := mistakesIn(t, "config", "check", path, "--data-dir", t.TempDir())
 	assert.Equal(t, "the mistakes", len(lines), 2)
-	assert.Contains(t, strings.Join(lines, "\n"), path+":2: --conf spark.a 8", path+`:3: --conf "spark.b -Dx"`)
+	assert.Contains(t, strings.Join(lines, "\n"), path+":2: --conf spark.a …", path+`:3: --conf "spark.b …"`)
 }

@@ -15,8 +15,16 @@ import (
 // This file has the process-wide settings of long-running servers: how they log, how they crash, and how often they
 // collect garbage.
 
+// checkLogFormat checks the value of --log-format.
+func checkLogFormat(format string) error {
+	if format != "text" && format != "json" {
+		return mistake("log-format", "--log-format %s: must be text or json", format)
+	}
+	return nil
+}
+
 // openLog returns the log of the server that c runs, which the caller must flush. A direct write to standard error
-// could block for ever. So the log also gets the command's error, and what dependencies print with package log.
+// could block forever. So the log also gets the command's error, and what dependencies print with package log.
 func openLog(c *cobra.Command, verbose bool, format string) *logging.Handler {
 	level := slog.LevelInfo
 	if verbose {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func daemonArgs(name, dir string) []string {
@@ -34,7 +34,7 @@ func TestACrashIsNotTakenForAUsageError(t *testing.T) {
 	}
 	if daemon, crash, child := strings.Cut(os.Getenv(variable), " "); child {
 		go cli.Run(t.Context(), newRoot, append(daemonArgs(daemon, "."), "--ready-file", "ready"), os.Stderr)
-		wait.Until(t, "the daemon is ready", func() bool {
+		testutil.WaitUntil(t, "the daemon is ready", func() bool {
 			_, err := os.Stat("ready")
 			return err == nil
 		})

@@ -49,6 +49,9 @@ framework uses checkpoints. The exit code is:
   ha-dispatcher executor --max-tasks 100 --kill-grace 10s`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if err := checkLogFormat(f.logFormat); err != nil {
+				return err
+			}
 			cfg, err := agent.ConfigFromEnv(os.Getenv)
 			if err != nil {
 				return cli.WithExitCode(cli.ExitUsage, err)
@@ -72,7 +75,8 @@ framework uses checkpoints. The exit code is:
 	}
 
 	fl := c.Flags()
-	fl.DurationVar(&f.killGrace, "kill-grace", 3*time.Second, "time between SIGTERM and SIGKILL, unless the task or the KILL sets one")
+	fl.DurationVar(&f.killGrace, "kill-grace", 3*time.Second, "time between SIGTERM and SIGKILL, "+
+		"unless the task or the kill request sets its own grace period")
 	fl.IntVar(&f.maxTasks, "max-tasks", 1000, "maximum number of running tasks; additional tasks fail immediately")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log format: text or json")
 	return c

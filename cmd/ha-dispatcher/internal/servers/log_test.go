@@ -18,8 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 // fullPipe returns the writing end of a pipe that is full, and that nobody reads.
@@ -58,7 +57,7 @@ func runAsDaemon(t *testing.T, stderr io.Writer) {
 	}
 	ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGTERM)
 	go func() {
-		wait.Until(t, "the daemon is ready", func() bool { return fixture.Exists("ready") })
+		testutil.WaitUntil(t, "the daemon is ready", func() bool { return fixture.Exists("ready") })
 		log.Print("from a dependency")
 		slog.Debug("a detail")
 		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
@@ -69,7 +68,7 @@ func runAsDaemon(t *testing.T, stderr io.Writer) {
 }
 
 func TestADaemonWithABlockedLogStartsAndExits(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	runAsDaemon(t, os.Stderr)
 	t.Parallel()
 	for _, c := range []struct {
@@ -93,7 +92,7 @@ func TestADaemonWithABlockedLogStartsAndExits(t *testing.T) {
 				_ = cmd.Wait() // the exit code is checked below
 				exited.Store(true)
 			}()
-			wait.Until(t, "the daemon exits", exited.Load)
+			testutil.WaitUntil(t, "the daemon exits", exited.Load)
 			assert.Equal(t, "exit code", cmd.ProcessState.ExitCode(), c.want)
 		})
 	}
@@ -123,5 +122,16 @@ func TestADaemonWithASlowLogWritesItsLastLines(t *testing.T) {
 		out, err = daemon(t, "shuffle-service", "--ready-file", "ready", "--verbose", "--log-format", "json").CombinedOutput()
 		assert.NoError(t, err)
 		assert.Contains(t, string(out), `"msg":"Starting shuffle service"`, `"msg":"from a dependency"`, `"msg":"a detail"`)
+	}
+}
+
+func TestAnUnknownLogFormatIsAUsageError(t *testing.T) {
+	cleanEnv(t)
+	t.Setenv("MESOS_EXECUTOR_ID", "") // neither command can start, even if it accepts the format
+	for _, line := range []string{"executor", "shuffle-service --conf malformed"} {
+		var out strings.Builder
+		code := cli.Run(t.Context(), newRoot, strings.Fields(line+" --log-format yaml"), &out)
+		assert.Equal(t, "the exit code of "+line, code, cli.ExitUsage)
+		assert.Contains(t, out.String(), "--log-format yaml: must be text or json")
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
@@ -27,10 +27,10 @@ import (
 // This file turns the flags of 'serve' into a node.Config. No mistake stops the other checks, so that one attempt shows
 // them all; see mistake. node.Config.Check does the checks that need more than the flags.
 
-// mistake returns a usage error of a check that depends on flags, a list of names with spaces between them. The report
+// mistake returns a usage error for a check. flags names the flags that the check depends on, separated by spaces. The report
 // points to the first of them, and leaves the error out if an earlier one involves only these flags.
 func mistake(flags, format string, args ...any) error {
-	return setting.Blame(cli.UsageError(format, args...), strings.Fields(flags)...)
+	return console.BlameSettings(cli.UsageError(format, args...), strings.Fields(flags)...)
 }
 
 // config returns the node's configuration without a logger, and an error that lists what is wrong with the flags. Even
@@ -54,9 +54,7 @@ func (f *serveFlags) config(version string) (node.Config, error) {
 	if f.sparkPort > 0 && (f.sparkPort == f.port || f.sparkPort == f.webuiPort) {
 		errs = append(errs, mistake("spark-port port webui-port", "--spark-port %d: must differ from --port and --webui-port", f.sparkPort))
 	}
-	if f.logFormat != "text" && f.logFormat != "json" {
-		errs = append(errs, mistake("log-format", "--log-format %s: must be text or json", f.logFormat))
-	}
+	errs = append(errs, checkLogFormat(f.logFormat))
 	sparkConf, err := f.properties.Load()
 	errs = append(errs, err)
 	cfg := node.Config{
@@ -91,7 +89,7 @@ func (f *serveFlags) config(version string) (node.Config, error) {
 	return cfg, errors.Join(errs...)
 }
 
-// checkListeners returns a mistake for the address of Raft, and that of the profiles, if the node has another use for it.
+// checkListeners returns an error if the Raft address or that of --pprof overlaps with another of the node's listeners.
 func checkListeners(cfg node.Config) (err error) {
 	type listener struct{ flag, addr, dependsOn string }
 	taken := []listener{
@@ -114,7 +112,7 @@ func overlap(a, b string) bool {
 	if errA != nil || errB != nil || portA != portB || portA == "0" {
 		return false
 	}
-	isWildcard := func(host string) bool { return host == "" || address.IsUnspecified(host) }
+	isWildcard := func(host string) bool { return host == "" || netutil.IsUnspecified(host) }
 	return hostA == hostB || isWildcard(hostA) || isWildcard(hostB)
 }
 
@@ -123,19 +121,21 @@ func (f *serveFlags) checkMaster() error {
 	var zkErr, masterErr error
 	if f.zk != "" {
 		zkErr = mistake("zk", "--zk is not used: the nodes replicate their state themselves. "+
-			"Use --peers instead, the same on every node; to take over an existing dispatcher, use 'ha-dispatcher migrate --from-zookeeper %s'", f.zk)
+			"Use --peers instead, the same on every node; to take over an existing dispatcher, "+
+			"use 'ha-dispatcher migrate --from-zookeeper %s'", redact.ZooKeeperLogin.ReplaceAllString(f.zk, "zk://"))
 	}
 	if f.master == "" {
 		masterErr = mistake("master", "--master is required")
 	} else if !strings.HasPrefix(f.master, "mesos://") {
-		masterErr = mistake("master", "--master %s: Cluster dispatcher only supports mesos (uri begins with mesos://)", f.master)
+		// The value is not quoted: it may lack a scheme, and cli.Run would then not recognize a password in it.
+		masterErr = mistake("master", "--master: Cluster dispatcher only supports mesos (uri begins with mesos://)")
 	}
 	return errors.Join(zkErr, masterErr)
 }
 
 // checkNodeID checks --node-id by itself, before the checks that compare it with --peers.
 func checkNodeID(id string) error {
-	return setting.Blame(raftstore.Config{NodeID: id, DataDir: ".", BindAddr: "localhost:0"}.Check(), "node-id")
+	return console.BlameSettings(raftstore.Config{NodeID: id, DataDir: ".", BindAddr: "localhost:0"}.Check(), "node-id")
 }
 
 // printSettings prints the settings for --verbose in the format of Spark's dispatcher, with secrets redacted.
@@ -171,7 +171,7 @@ func (f *serveFlags) checkStorage() error {
 // host is the value of --host without brackets, and public is the host name to advertise.
 func (f *serveFlags) raftAddresses(host, public string) (listen, advertise string, peers []node.Peer, err error) {
 	if peers, err = cli.ParsePeers(f.peers); err != nil {
-		return f.raftAddr, "", nil, setting.Blame(err, "peers")
+		return f.raftAddr, "", nil, console.BlameSettings(err, "peers")
 	}
 	// The Raft address is --raft-addr, or else this node's entry in --peers, or else the REST port plus 100.
 	listen, advertise = f.raftAddr, f.raftAdvertise
@@ -191,7 +191,7 @@ func (f *serveFlags) raftAddresses(host, public string) (listen, advertise strin
 		listen = net.JoinHostPort(host, strconv.Itoa(port))
 	}
 	raftHost, port, addrErr := net.SplitHostPort(listen)
-	if addrErr == nil && len(peers) == 0 && advertise == "" && address.IsUnspecified(raftHost) && port != "0" {
+	if addrErr == nil && len(peers) == 0 && advertise == "" && netutil.IsUnspecified(raftHost) && port != "0" {
 		advertise = net.JoinHostPort(public, port) // nobody can connect to 0.0.0.0
 	}
 	// Without --peers, the node bootstraps a cluster of its own.
@@ -205,9 +205,9 @@ func (f *serveFlags) raftAddresses(host, public string) (listen, advertise strin
 // can write to the log, so beyond loopback it needs TLS or allowPlain.
 func (f *serveFlags) raftSecurity(listen, public string, allowPlain bool) (*raftstore.TLSConfig, error) {
 	raftHost, _, err := net.SplitHostPort(listen)
-	exposed := err == nil && !rest.IsLoopback(raftHost)
+	exposed := err == nil && !netutil.IsLoopback(raftHost)
 	var errs []error
-	if exposed && f.peers != "" && rest.IsLoopback(public) {
+	if exposed && f.peers != "" && netutil.IsLoopback(public) {
 		errs = append(errs, mistake("public-host host peers raft-addr",
 			"other machines cannot reach this node as %s: set --public-host to the name of this host", public))
 	}
@@ -267,7 +267,7 @@ func checkHostNames(names []string) (err error) {
 			err = errors.Join(err, cli.UsageError("--allow-host %s: must be a host name without a port", name))
 		}
 	}
-	return setting.Blame(err, "allow-host")
+	return console.BlameSettings(err, "allow-host")
 }
 
 // parseRoles parses the values of --rest-client-role.
@@ -282,7 +282,7 @@ func parseRoles(texts []string) (_ map[string]fsm.Role, err error) {
 		}
 		roles[text[:at]] = role
 	}
-	return roles, setting.Blame(err, "rest-client-role")
+	return roles, console.BlameSettings(err, "rest-client-role")
 }
 
 // bareHost validates text, the value of --host, and returns it without the brackets of an IPv6 address.
@@ -303,7 +303,7 @@ func bareHost(text string) (string, error) {
 // publicHost returns the host name to advertise. given is the name that the user has chosen, if any. The default is
 // host, on which the node listens, or the machine's own name if host is a wildcard address.
 func publicHost(given, host string) (string, error) {
-	if given == "" && !address.IsUnspecified(host) {
+	if given == "" && !netutil.IsUnspecified(host) {
 		return host, nil
 	}
 	if given == "" {
@@ -334,7 +334,7 @@ func parseNetworks(flag string, texts []string) (networks []netip.Prefix, err er
 		}
 		networks = append(networks, p)
 	}
-	return networks, setting.Blame(err, flag)
+	return networks, console.BlameSettings(err, flag)
 }
 
 // checkPort returns a usage error unless port, the value of flag, is a TCP port or 0.

@@ -8,9 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -78,7 +77,8 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.raftAddr, "raft-addr", "",
 		"host:port to listen on for the other nodes (default: this node's entry in --peers, otherwise HOST:PORT+100)")
 	fl.StringVar(&f.raftAdvertise, "raft-advertise", "", "address that the other nodes connect to, if it is not --raft-addr")
-	fl.StringVar(&f.peers, "peers", "", "all nodes of a new cluster, the same on each node: id=host:port[=restaddr],…; 'none' waits until the node is added to a cluster (default: a cluster with only this node)")
+	fl.StringVar(&f.peers, "peers", "", "all nodes of a new cluster, the same on each node: id=host:port[=restaddr],…; "+
+		"with 'none', the node waits to be added to a cluster (default: a cluster with only this node)")
 	fl.StringVar(&f.logStore, "log-store", string(raftstore.WAL),
 		"how to store the log: wal or bolt; you can change it when you restart the node")
 	fl.StringVar(&f.profile, "profile", "lan", "timeouts for detecting failed nodes: lan or wan; must be the same on all nodes")
@@ -149,9 +149,9 @@ func groupServeFlags(c *cobra.Command) {
 	cli.GroupFlags(c, "Monitoring", "log-format", "pprof", "ready-file")
 }
 
-// backupFlags holds the flags of 'serve' for automatic backups. Package backup declares most of them.
+// backupFlags holds the flags of 'serve' for automatic backups. Package nodeadmin declares most of them.
 type backupFlags struct {
-	backup.Options
+	nodeadmin.BackupOptions
 	flags *pflag.FlagSet // tells which options were set explicitly
 }
 
@@ -162,9 +162,9 @@ func (f *backupFlags) register(fl *pflag.FlagSet) {
 }
 
 // options validates the flags, and returns the options of a node with this data directory.
-func (f *backupFlags) options(dataDir string) (backup.Options, error) {
+func (f *backupFlags) options(dataDir string) (nodeadmin.BackupOptions, error) {
 	o, err := f.Resolve(dataDir, f.flags.Changed)
-	errs := setting.Split(err)
+	errs := console.SplitErrors(err)
 	for i, err := range errs {
 		errs[i] = cli.WithExitCode(cli.ExitUsage, err)
 	}

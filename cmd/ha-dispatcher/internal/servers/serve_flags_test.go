@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -60,7 +60,7 @@ func TestTheFlagsForDataReachTheNode(t *testing.T) {
 	assert.Equal(t, "TLS", fmt.Sprint(cfg.RaftTLS), fmt.Sprint(&raftstore.TLSConfig{CertFile: "c", KeyFile: "k", CAFile: "ca"}))
 	assert.Equal(t, "keys", cfg.EncryptionKeyFile, "keys")
 	assert.Equal(t, "log store", cfg.LogStore, raftstore.Bolt)
-	assert.Equal(t, "backups", cfg.Backup, backup.Options{Dir: "/backups", Interval: time.Second, Keep: 99, WithFiles: true})
+	assert.Equal(t, "backups", cfg.Backup, nodeadmin.BackupOptions{Dir: "/backups", Interval: time.Second, Keep: 99, WithFiles: true})
 }
 
 func TestFlagsThatWouldLeaveANodeUnprotectedAreRefused(t *testing.T) {

@@ -90,6 +90,9 @@ func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 
 // run starts the service, announces its addresses, and serves until the context of c is done.
 func (f *shuffleFlags) run(c *cobra.Command) error {
+	if err := checkLogFormat(f.logFormat); err != nil {
+		return err
+	}
 	cfg, err := f.config(c)
 	if err != nil {
 		return err
@@ -105,8 +108,10 @@ func (f *shuffleFlags) run(c *cobra.Command) error {
 		return err
 	}
 	addresses := map[string]any{"addr": s.Addr().String(), "pid": os.Getpid()}
+	announcement := "shuffle service at " + s.Addr().String()
 	if s.HTTPAddr() != nil {
 		addresses["http"] = s.HTTPAddr().String()
+		announcement += ", health and metrics at " + s.HTTPAddr().String()
 	}
 	if f.readyFile != "" {
 		raw, _ := json.Marshal(addresses)
@@ -114,6 +119,6 @@ func (f *shuffleFlags) run(c *cobra.Command) error {
 			return errors.Join(err, s.Close())
 		}
 	}
-	fmt.Printf("shuffle service at %v, health and metrics at %v\nready\n", addresses["addr"], addresses["http"])
+	fmt.Printf("%s\nready\n", announcement)
 	return errors.Join(s.Serve(c.Context()), s.Close())
 }

@@ -2,7 +2,7 @@
 package api
 
 import (
-	"errors"
+	"net/http"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
@@ -21,7 +21,7 @@ const (
 )
 
 // ErrFunds refuses a hold.
-var ErrFunds = errors.New("insufficient funds")
+var ErrFunds = remote.NewRefusal(http.StatusConflict, "insufficient-funds", "insufficient funds")
 
 // Account has a customer's money.
 type Account struct {

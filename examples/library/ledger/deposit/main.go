@@ -1,4 +1,5 @@
 // Command deposit is a client of the ledger. It pays money into an account exactly once, even if nodes fail meanwhile.
+// The variable TOKEN has the client's token.
 package main
 
 import (
@@ -6,6 +7,8 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"net/http"
+	"os"
 	"strings"
 
 	"example.com/library/ledger/api"
@@ -19,7 +22,8 @@ func main() {
 	name := flag.String("account", "alice", "`name` of the account")
 	cents := flag.Int64("cents", 0, "amount to deposit")
 	flag.Parse()
-	client, err := remote.NewClient(remote.Config{Servers: strings.Split(*servers, ","), CAFile: *ca})
+	header := http.Header{"Authorization": {"Bearer " + os.Getenv("TOKEN")}}
+	client, err := remote.NewClient(remote.Config{Servers: strings.Split(*servers, ","), CAFile: *ca, Header: header})
 	if err != nil {
 		log.Fatal(err)
 	}

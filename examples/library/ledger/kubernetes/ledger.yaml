@@ -96,6 +96,7 @@ spec:
             - -tls-key=/etc/ledger/tls/tls.key
             - -tls-ca=/etc/ledger/tls/ca.crt
             - -token-file=/etc/ledger/tokens/operators
+            - -client-token-file=/etc/ledger/tokens/clients
             - -metrics-token-file=/etc/ledger/tokens/metrics
           ports:
             - {name: raft, containerPort: 7301}

@@ -46,7 +46,8 @@ func inspect(file source) ([]finding, error) {
 	var findings []finding
 	for i, text := range strings.Split(file.text, "\n") {
 		f := finding{path: file.path, line: i + 1, text: text, problems: problems[i+1]}
-		if columns := utf8.RuneCountInString(text); columns > maxColumns {
+		isDirective := strings.HasPrefix(text, "//go:generate ") // it cannot be broken
+		if columns := utf8.RuneCountInString(text); columns > maxColumns && !isDirective {
 			f.problems = append(f.problems, fmt.Sprintf("the line has %d columns: break it at %d", columns, maxColumns))
 		}
 		if len(f.problems) > 0 {

@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 )
 
 func TestEveryPatchStillApplies(t *testing.T) {
-	slow.Require(t) // it needs git
+	testutil.Slow(t) // it needs git
 	t.Chdir("../../../..")
 	bugs, err := findBugs()
 	assert.NoError(t, err)

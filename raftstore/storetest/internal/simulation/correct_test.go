@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -127,13 +127,13 @@ func simulateShop(t *testing.T, runs int, noDataLoss bool) (lost int) {
 }
 
 func TestACorrectProgramPassesAlthoughCommandsAreLost(t *testing.T) {
-	if simulateShop(t, slow.Sample(1, 2), false) == 0 {
+	if simulateShop(t, testutil.Sample(1, 2), false) == 0 {
 		t.Error("no restore or recovery has lost an order")
 	}
 }
 
 func TestNoDataLossKeepsEveryAcknowledgedCommand(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	if lost := simulateShop(t, 1, true); lost > 0 {
 		t.Errorf("%d orders were lost", lost)
 	}

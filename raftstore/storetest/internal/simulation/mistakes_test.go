@@ -14,7 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -118,7 +119,6 @@ var mistakes = map[string]struct {
 		}
 	}, `after the command {"N":-1} at log index \d+, result` + byDate},
 	"change-before-error": {func(s *simulation) {
-		s.CheckErrors = true
 		s.Apply = func(s *state, _ command) (int, error) {
 			s.Count++
 			return 0, errors.New("no")
@@ -196,7 +196,7 @@ func TestMistakesAreFoundAndExplained(t *testing.T) {
 	for name, mistake := range mistakes {
 		t.Run(name, func(t *testing.T) {
 			if slices.Contains([]string{"never", "only-refusals", "distant-timer"}, name) { // these need a whole run
-				slow.Require(t)
+				testutil.Slow(t)
 			}
 			child := exec.CommandContext(t.Context(), os.Args[0], only, "-test.timeout=5m")
 			child.Env = append(os.Environ(), variable+"="+name, "SIM_TRACE=")
@@ -208,4 +208,32 @@ func TestMistakesAreFoundAndExplained(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCheckLogicRecordsAChangeBeforeAnErrorOnlyIfItIsListed(t *testing.T) {
+	testutil.Slow(t)
+	const variable = "CHECK_LOGIC_DIR"
+	s := counter()
+	s.Apply = func(s *state, _ command) (int, error) {
+		s.Count++
+		if s.Count%2 == 0 {
+			return 0, errors.ErrUnsupported
+		}
+		return 0, nil
+	}
+	if dir := os.Getenv(variable); dir != "" {
+		storetest.CheckLogic(t, dir, s)
+		return
+	}
+	dir := t.TempDir()
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), variable+"="+dir)
+	output, _ := child.CombinedOutput()
+	assert.Contains(t, string(output), "--- FAIL", "but changed state.Count from 1 to 2", "ErrorsWithChanges")
+	assert.Equal(t, "the number of recordings", len(assert.Must(os.ReadDir(dir))), 0)
+
+	s.ErrorsWithChanges = []error{errors.ErrUnsupported}
+	storetest.CheckLogic(t, dir, s)
+	s.Runs = 1
+	storetest.Simulate(t, s)
 }

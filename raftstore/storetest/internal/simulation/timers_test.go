@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -24,7 +24,7 @@ func expiring() simulation {
 }
 
 func TestEventuallyMayNeedADistantTimer(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	s := expiring()
 	s.Eventually = failIf(func(s *state) bool { return s.Count > 0 })
 	storetest.Simulate(t, s)
@@ -37,7 +37,7 @@ func TestEventuallyMayNeedWhatADistantTimerRemoves(t *testing.T) {
 }
 
 func TestATimerWithAFixedRateNeedNotCatchUpOnAYear(t *testing.T) {
-	slow.Require(t)
+	testutil.Slow(t)
 	s := counter()
 	s.Apply = func(s *state, c command) (int, error) {
 		if s.Value == 0 {

@@ -1,5 +1,6 @@
 // This program writes the folders of the shuffle service and of the library's programs into the directory that its argument names.
-// Run it in a clone of the release. It starts itself with other arguments.
+// Copy it to shuffle/writers in a clone of the release, where it may import the registry, and run it there.
+// It starts itself with other arguments.
 package main
 
 import (

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 )
 
 func writeShuffle(dir string) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
