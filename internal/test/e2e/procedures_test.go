@@ -391,13 +391,20 @@ func (c *campaign) noteUsage(t *testing.T) {
 	c.usage = c.totalUsage(t)
 }
 
-// checkUsage checks that the totals from before the procedure's backup are still there.
+// checkUsage checks that the totals from before the procedure's backup are still there, and that the running jobs add to them.
+// Reports are rounded, so two that follow each other closely can be equal.
 func (c *campaign) checkUsage(t *testing.T) {
-	now := c.totalUsage(t)
-	if now.Jobs < max(c.usage.Jobs, 1) || now.CoreHours <= c.usage.CoreHours {
-		t.Errorf("the usage is %+v, want more than the earlier %+v", now, c.usage)
+	before := c.usage
+	c.usage = c.totalUsage(t)
+	if c.usage.Jobs < max(before.Jobs, 1) || c.usage.CoreHours < before.CoreHours {
+		t.Errorf("the usage is %+v, want at least the earlier %+v, and a job", c.usage, before)
 	}
-	c.usage = now
+	eventually(t, "the running jobs to be counted", func() string {
+		if now := c.totalUsage(t); now.CoreHours <= c.usage.CoreHours {
+			return fmt.Sprintf("the usage is %+v, after %+v", now, c.usage)
+		}
+		return ""
+	})
 }
 
 // setWebhook sets a webhook whose receiver the nodes reach from their namespaces as they do Mesos.
