@@ -90,6 +90,8 @@ type Config struct {
 
 	// Warnings describes the properties that [FromProperties] found suspicious but did not reject. [New] logs them.
 	Warnings []string
+
+	secretsFile *secretsFile // the source of Auth.Secrets, if [FromProperties] has found such a file
 }
 
 // AuthConfig determines which of Spark's handshakes a service accepts. [FromProperties] fills it in. Its field Secrets is a

@@ -62,7 +62,7 @@ func FromProperties(props map[string]string) (Config, error) {
 	c.RegistrationBytes = quantity(p, sparkconf.ShuffleRegistrationsSize)
 	c.AccessLogEvery = int(p.int(sparkconf.ShuffleAccessLogEvery))
 
-	c.Auth = p.readAuth()
+	c.Auth, c.secretsFile = p.readAuth()
 	c.TLS, c.TLSRequired = p.readTLS(props)
 	for _, m := range sparkconf.ShuffleMisspellings(p.conf) {
 		if m.Meant == "" {
@@ -79,10 +79,10 @@ func FromProperties(props map[string]string) (Config, error) {
 	return c, nil
 }
 
-// readAuth returns the settings for authentication, or nil if spark.authenticate is off.
-func (p *properties) readAuth() *auth.Config {
+// readAuth returns the settings for authentication, and the secrets file that they use, if any. Both are nil if spark.authenticate is off.
+func (p *properties) readAuth() (*auth.Config, *secretsFile) {
 	if !p.bool(sparkconf.Authenticate) {
-		return nil
+		return nil, nil
 	}
 	maxBlock := quantityOrOff(p, sparkconf.SASLMaxBlockSize, sparkconf.SASLMaxBlockSize.DefaultValue(), 0)
 	c := &auth.Config{
@@ -100,24 +100,25 @@ func (p *properties) readAuth() *auth.Config {
 			c.Cipher = cipher
 		}
 	}
-	var err error
-	if c.Secrets, err = p.readSecrets(); err != nil {
+	secrets, file, err := p.readSecrets()
+	c.Secrets = secrets
+	if err != nil {
 		p.addProblem("%v", err)
 	} else if err := c.Validate(); err != nil {
 		p.addProblem("%v", err)
 	}
-	return c
+	return c, file
 }
 
-// readSecrets returns the function that looks up an application's secret. An entry in spark.shuffle.service.secretsFile
+// readSecrets returns the function that looks up an application's secret, and its spark.shuffle.service.secretsFile, if any. An entry there
 // takes precedence over the secret that all applications share. The shared secret is the first that is set of
 // spark.authenticate.secret, the variable secretEnv and spark.authenticate.secret.file.
-func (p *properties) readSecrets() (auth.Secrets, error) {
+func (p *properties) readSecrets() (auth.Secrets, *secretsFile, error) {
 	shared := sparkconf.AuthSecret.GetOr(p.conf, os.Getenv(secretEnv))
 	if file := sparkconf.AuthSecretFile.Get(p.conf); file != "" && shared == "" {
 		raw, err := textfile.ReadRaw(file)
 		if err != nil {
-			return nil, fmt.Errorf("spark.authenticate.secret.file: %w", err)
+			return nil, nil, fmt.Errorf("spark.authenticate.secret.file: %w", err)
 		}
 		shared = base64.StdEncoding.EncodeToString(raw) // as in Spark
 	}
@@ -126,12 +127,12 @@ func (p *properties) readSecrets() (auth.Secrets, error) {
 	case file != "":
 		s, err := newSecretsFile(file, shared)
 		if err != nil {
-			return nil, fmt.Errorf("spark.shuffle.service.secretsFile: %w", err)
+			return nil, nil, fmt.Errorf("spark.shuffle.service.secretsFile: %w", err)
 		}
-		return s.lookup, nil
+		return s.lookup, s, nil
 	case shared == "":
-		return nil, fmt.Errorf("spark.authenticate is on but there is no secret; set spark.authenticate.secret, "+
+		return nil, nil, fmt.Errorf("spark.authenticate is on but there is no secret; set spark.authenticate.secret, "+
 			"spark.authenticate.secret.file, spark.shuffle.service.secretsFile or the environment variable %s", secretEnv)
 	}
-	return func(string) (string, bool) { return shared, true }, nil
+	return func(string) (string, bool) { return shared, true }, nil, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shufflewire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/testutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
@@ -100,12 +101,12 @@ func TestSecretsComeFromTheirFiles(t *testing.T) {
 
 func TestAnUnusableSecretsFileIsLoggedOnceEachTime(t *testing.T) {
 	t.Setenv("_SPARK_AUTH_SECRET", "")
-	var log strings.Builder
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	var log testutil.LogBuffer
 	path := t.TempDir() + "/apps"
 	assert.NoError(t, os.WriteFile(path, []byte("app one\n"), 0o600))
 	cfg := assert.Must(shuffle.FromProperties(settings("spark.authenticate=true spark.shuffle.service.secretsFile=" + path)))
+	cfg.Addr, cfg.Log = "127.0.0.1:0", slog.New(slog.NewTextHandler(&log, nil))
+	start(t, func(c *shuffle.Config) { *c = cfg })
 	for _, step := range []struct {
 		content, secret string
 		errors          int

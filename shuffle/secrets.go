@@ -21,6 +21,7 @@ type secretsFile struct {
 	shared string // the secret of applications that the file does not list; may be empty
 
 	mu      sync.Mutex        // guards the fields below
+	log     *slog.Logger      // see logTo
 	loaded  os.FileInfo       // the file that secrets came from; nil if the next lookup must read it again
 	secrets map[string]string // by application ID
 	problem string            // why the latest lookup could not read the file, or ""
@@ -35,8 +36,15 @@ const maxSecretsFile = 16 << 20
 
 // newSecretsFile reads the file at path for the first time. Later reads only log their errors.
 func newSecretsFile(path, shared string) (*secretsFile, error) {
-	s := &secretsFile{path: path, shared: shared}
+	s := &secretsFile{path: path, shared: shared, log: slog.Default()}
 	return s, s.refresh()
+}
+
+// logTo sends the errors of later reads to a service's log, which is not known yet when the properties are read.
+func (s *secretsFile) logTo(log *slog.Logger) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.log = log
 }
 
 // lookup implements auth.Secrets. It returns the application's own secret if the file lists one, and otherwise the
@@ -57,7 +65,7 @@ func (s *secretsFile) report(err error) {
 		s.problem = ""
 	} else if err.Error() != s.problem {
 		s.problem = err.Error()
-		slog.Error("shuffle: the secrets file cannot be used, so its earlier secrets stay valid until you correct it", "error", err)
+		s.log.Error("shuffle: the secrets file cannot be used, so its earlier secrets stay valid until you correct it", "error", err)
 	}
 }
 

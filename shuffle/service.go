@@ -81,6 +81,9 @@ func New(cfg Config) (*Service, error) {
 	for _, warning := range cfg.Warnings {
 		s.log.Warn(warning)
 	}
+	if cfg.secretsFile != nil {
+		cfg.secretsFile.logTo(s.log)
+	}
 	s.cfg.AllowedDirs = withResolvedSymlinks(cfg.AllowedDirs)
 	s.frameBudget.limit, s.streamBudget.limit = cfg.MemoryBytes/2, cfg.MemoryBytes/2
 	// Stream IDs must differ from the previous process's. Otherwise, a client that resumes an old stream could get
