@@ -18,11 +18,14 @@ func (m *Member) TryTrackAgents(agents int) bool {
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	additional := max(agents-AgentsPerMember, 0) - m.sharedAgents
+	additional := max(agents-AgentsPerMember, 0) - b.sharedAgents[m]
 	if b.sharedAgentsUsed+additional > maxSharedAgents {
 		return false
 	}
 	b.sharedAgentsUsed += additional
-	m.sharedAgents += additional
+	b.sharedAgents[m] += additional
+	if b.sharedAgents[m] == 0 {
+		delete(b.sharedAgents, m)
+	}
 	return true
 }

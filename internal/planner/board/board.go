@@ -114,6 +114,7 @@ type leadership struct {
 	members          map[string]*Member               // by application
 	waiting          map[fsm.Account]map[*Member]bool // the members that a limit holds back, under each of their accounts
 	sharedAgentsUsed int                              // how many of maxSharedAgents are in use
+	sharedAgents     map[*Member]int                  // each member's part of sharedAgentsUsed; here, because a member can outlive its term
 }
 
 // New returns a board. It makes no plans until Lead is called.
@@ -136,7 +137,7 @@ func (b *Board) reset(w *framework.Writer) {
 	b.leadership = leadership{
 		writer: w, agents: planner.NewAgentTracker(v, b.driverScope()), nextChange: v.NextChange(), cache: new(planner.Cache),
 		grants:  make(map[string]planner.Grant),
-		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
+		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool), sharedAgents: make(map[*Member]int),
 	}
 }
 

@@ -124,6 +124,21 @@ func TestMembersShareALimitOnTheAgentsThatTheyRemember(t *testing.T) {
 	})
 }
 
+// The drivers' part of the program may begin a term before the applications of the last one have left.
+func TestAMemberOfAnEarlierTermDoesNotRaiseTheLimitOnAgents(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		defer l.Lead(t.Context(), l.inTerm(), true)()
+		earlier := l.join("earlier")
+		assert.Equal(t, "the earlier member may reach the limit", earlier.TryTrackAgents(AgentsPerMember+maxSharedAgents), true)
+		l.log.Term.Store(2)
+		defer l.Lead(t.Context(), l.inTerm(), false)()
+		earlier.TryTrackAgents(0)
+		later := l.join("later")
+		assert.Equal(t, "a later member may exceed the limit", later.TryTrackAgents(AgentsPerMember+maxSharedAgents+1), false)
+		assert.Equal(t, "a later member may reach the limit", later.TryTrackAgents(AgentsPerMember+maxSharedAgents), true)
+	})
+}
+
 func TestAMemberThatHasJoinedAgainOutlivesItsPredecessor(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		old, current := l.join("app"), l.join("app")

@@ -27,12 +27,11 @@ type Member struct {
 	app     planner.App // does not change after Join
 
 	// Board.mu guards the rest.
-	request      Request
-	numFitting   int             // how many of request.Sizes the limits allowed at the last SetRequest
-	waiting      bool            // the member is in Board.waiting
-	woken        bool            // revive was called since the last SetRequest
-	watched      map[string]bool // the agents that it has left to others since it was last revived; see WatchAgent
-	sharedAgents int             // this member's part of Board.sharedAgentsUsed
+	request    Request
+	numFitting int             // how many of request.Sizes the limits allowed at the last SetRequest
+	waiting    bool            // the member is in Board.waiting
+	woken      bool            // revive was called since the last SetRequest
+	watched    map[string]bool // the agents that it has left to others since it was last revived; see WatchAgent
 
 	grantRound   uint64 // Board.numRounds at the time of its grant
 	awaitsMaster bool   // the master's response must wake it; see LaunchDelay
