@@ -4,7 +4,11 @@ import (
 	"os"
 	"regexp"
 	"runtime/debug"
+	"strconv"
+	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAProgramKnowsItsVersionWithoutTheMakefile(t *testing.T) {
@@ -35,4 +39,10 @@ func TestTheMakefileCanReadTheDeclaredVersion(t *testing.T) {
 	if !regexp.MustCompile(`(?m)^const declaredVersion = "\d+\.\d+\.\d+(~dev)?"$`).Match(source) {
 		t.Errorf(`declare %q on a line of its own, as const declaredVersion = "1.2.3" or "1.2.3~dev"`, declaredVersion)
 	}
+}
+
+// The manifests may use flags and settings that the last release refuses.
+func TestTheManifestsNameTheImageOfThisRelease(t *testing.T) {
+	manifest := assert.Must(os.ReadFile("../../tools/release/kubernetes/kustomization.yaml"))
+	assert.Contains(t, string(manifest), "newTag: "+strconv.Quote(strings.TrimSuffix(declaredVersion, "~dev")))
 }

@@ -6,7 +6,7 @@ resources:
 images:
   - name: ha-dispatcher
     newName: ha-dispatcher
-    newTag: "0.9.0"
+    newTag: "0.10.0"
 configMapGenerator:
   - name: ha-dispatcher
     files:
