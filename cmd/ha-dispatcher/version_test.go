@@ -41,8 +41,9 @@ func TestTheMakefileCanReadTheDeclaredVersion(t *testing.T) {
 	}
 }
 
-// The manifests may use flags and settings that the last release refuses.
-func TestTheManifestsNameTheImageOfThisRelease(t *testing.T) {
-	manifest := assert.Must(os.ReadFile("../../tools/release/kubernetes/kustomization.yaml"))
-	assert.Contains(t, string(manifest), "newTag: "+strconv.Quote(strings.TrimSuffix(declaredVersion, "~dev")))
+// The manifests may use settings that the last release refuses, and pip does not upgrade a package whose version is unchanged.
+func TestTheManifestsAndTheAirflowOperatorNameThisRelease(t *testing.T) {
+	number := strconv.Quote(strings.TrimSuffix(declaredVersion, "~dev"))
+	assert.Contains(t, string(assert.Must(os.ReadFile("../../tools/release/kubernetes/kustomization.yaml"))), "newTag: "+number)
+	assert.Contains(t, string(assert.Must(os.ReadFile("../../tools/airflow/pyproject.toml"))), "\nversion = "+number)
 }
