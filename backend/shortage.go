@@ -97,7 +97,7 @@ func (app *application) forgetAgent(id string) {
 	if id == allAgents {
 		app.agents, app.agentsPartial = make(map[string]agentSummary), false
 	}
-	app.member.Load().TryTrackAgents(len(app.agents)) // a lower count always succeeds
+	app.member.Load().TryTrackAgents(len(app.agents)) // within a term, a lower count always succeeds
 }
 
 // trimAgents forgets all agents if there are too many for an application that needs no offers. Mesos offers them again

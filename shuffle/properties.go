@@ -110,9 +110,9 @@ func (p *properties) readAuth() (*auth.Config, *secretsFile) {
 	return c, file
 }
 
-// readSecrets returns the function that looks up an application's secret, and its spark.shuffle.service.secretsFile, if any. An entry there
-// takes precedence over the secret that all applications share. The shared secret is the first that is set of
-// spark.authenticate.secret, the variable secretEnv and spark.authenticate.secret.file.
+// readSecrets returns the function that looks up an application's secret, and the secrets file that it reads, if any.
+// An entry in that file takes precedence over the secret that all applications share. The shared secret is the first
+// that is set of spark.authenticate.secret, the variable secretEnv and spark.authenticate.secret.file.
 func (p *properties) readSecrets() (auth.Secrets, *secretsFile, error) {
 	shared := sparkconf.AuthSecret.GetOr(p.conf, os.Getenv(secretEnv))
 	if file := sparkconf.AuthSecretFile.Get(p.conf); file != "" && shared == "" {

@@ -10,7 +10,7 @@ const (
 )
 
 // TryTrackAgents records that the member remembers this many agents in total, or returns false if that would exceed
-// maxSharedAgents. It always succeeds for fewer agents than before.
+// maxSharedAgents. It always succeeds for fewer agents than before in this term, and for none.
 func (m *Member) TryTrackAgents(agents int) bool {
 	if m == nil {
 		return true
