@@ -10,7 +10,10 @@ VERSION     ?= $(DECLARED)$(if $(filter %~dev,$(DECLARED)),$(addprefix +,$(first
 LDFLAGS     := -s -w -X main.version=$(VERSION)
 # The CPU profile that guides the compiler. It is not called default.pgo, because a plain `go test` would then compile everything twice.
 PGO         := $(CURDIR)/cmd/ha-dispatcher/cpu.pgo
-GOLANGCI    := go run -modfile=tools/go.mod github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+# For code that is compiled only to check it. The linter needs that for the types of all packages, but is itself optimized.
+UNOPTIMIZED := '-gcflags=all=-N -l -dwarf=false'
+GOLANGCI     = GOFLAGS="$$GOFLAGS $(UNOPTIMIZED)" go run -gcflags=all=-dwarf=false -modfile=tools/go.mod \
+  github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
 PARALLEL    ?= 2
 TESTTIMEOUT ?= 10m
@@ -182,8 +185,7 @@ fmt: ## fail if a file is not formatted
 	@unformatted=$$(gofmt -l .); [ -z "$$unformatted" ] || \
 	  { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 
-# Nothing that is compiled for macOS runs, so it is not optimized.
-VET_MACOS := GOOS=darwin GOARCH=arm64 go vet -pgo=off -gcflags='all=-N -l -dwarf=false' ./...
+VET_MACOS := GOOS=darwin GOARCH=arm64 go vet -pgo=off $(UNOPTIMIZED) ./...
 vet: ## go vet, also for macOS
 	go vet ./...
 	$(VET_MACOS)
