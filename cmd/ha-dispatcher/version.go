@@ -16,7 +16,7 @@ import (
 
 // declaredVersion is the only place that declares the version; the Makefile reads this line.
 // Between releases it ends in "~dev", which Debian and RPM sort before the release itself.
-const declaredVersion = "0.10.0~dev"
+const declaredVersion = "0.10.0"
 
 // version is the version that the program reports. The Makefile sets it at link time. Otherwise, main derives it with
 // versionOf.
